@@ -88,6 +88,14 @@ from .ports.kubernetes import PERSISTENT_VOLUME_CLAIMS as PERSISTENT_VOLUME_CLAI
 from .ports.kubernetes import ApiNotFound as ApiNotFound
 from .ports.kubernetes import ApiForbidden as ApiForbidden
 from .ports.kubernetes import ApiConflict as ApiConflict
+from hasteward_kubernetes.updates import compare_and_swap as compare_and_swap
+from .domain.kubernetes_objects import find_condition as find_condition
+from .domain.kubernetes_objects import claims_of as claims_of
+from .domain.kubernetes_objects import claims_in_use as claims_in_use
+from .domain.kubernetes_objects import parse_timestamp as parse_timestamp
+from .domain.kubernetes_objects import seconds_since as seconds_since
+from hasteward_kubernetes.domain.quota import parse_quantity as parse_quantity
+from hasteward_kubernetes.domain.quota import scale_quantity as scale_quantity
 
 # Running programs next to the database
 from .ports.host import HostRef as HostRef

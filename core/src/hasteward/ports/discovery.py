@@ -9,6 +9,7 @@ from datetime import datetime
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.hosts.container import LABEL_PREFIX
+from hasteward.domain.kubernetes_objects import parse_timestamp
 from hasteward.domain.option import Value
 from hasteward.ports.kubernetes import Json, Resource
 
@@ -96,11 +97,8 @@ def annotated_time(cluster: FoundCluster, name: str) -> datetime | None:
 
     A time is ignored if it has no zone, or is so early that no schedule can be computed from it.
     """
-    try:
-        time = datetime.fromisoformat(cluster.annotation(name))
-    except ValueError:
-        return None
-    return time if time.tzinfo and time.year >= _FIRST_YEAR else None
+    time = parse_timestamp(cluster.annotation(name))
+    return time if time is not None and time.year >= _FIRST_YEAR else None
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,14 +2,10 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Sequence
-from decimal import Decimal
 
-from hasteward import rounded_size
+from hasteward import parse_quantity, rounded_size, scale_quantity
 
-_QUANTITY = re.compile(r"(\d+(?:\.\d+)?)([A-Za-z]*)")
-_POWERS = {"m": -1, "": 0, "k": 1, "K": 1, "M": 2, "G": 3, "T": 4, "P": 5}
 _SHOWN = 8
 
 
@@ -29,15 +25,15 @@ def some(names: Sequence[str]) -> str:
 
 def doubled(quantity: str) -> str:
     """Return twice a Kubernetes quantity such as ``1.5Gi``, or "" if it cannot be parsed."""
-    match = _QUANTITY.fullmatch(quantity)
-    return "" if match is None else f"{(Decimal(match[1]) * 2).normalize():f}{match[2]}"
+    try:
+        return scale_quantity(quantity, 2)
+    except ValueError:
+        return ""
 
 
 def size_of(quantity: str) -> float:
     """Return the bytes of a Kubernetes quantity such as ``1.5Gi``, or 0 if it cannot be parsed."""
-    match = re.fullmatch(r"(\d+(?:\.\d+)?(?:[eE]\d+)?)([mkKMGTP]?)(i?)", quantity)
-    if match is None:
+    try:
+        return float(parse_quantity(quantity))
+    except ValueError:
         return 0
-    number, prefix, binary_suffix = match.groups()
-    base = 1024.0 if binary_suffix else 1000.0
-    return float(number) * base ** _POWERS[prefix]

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from typing import Any, Self
 
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused
+from hasteward.domain.kubernetes_objects import claims_in_use, claims_of
 from hasteward.domain.suggestion import Hint, kubectl
 from hasteward.pipelines.common.helper_failures import note_failure, recent_failures
 from hasteward.pipelines.common.waiting import Wait
@@ -22,7 +23,6 @@ from hasteward.ports.kubernetes import (
     Resource,
 )
 from hasteward_kubernetes.domain.quota import parse_quantity, parse_shortages, side_and_resource
-from hasteward_kubernetes.helper_starts import ENDED
 
 #: An annotation for a `MANIFEST`: the member keeps a pod, perhaps a gated one, and so its part of a quota.
 BESIDE_MEMBER = "hasteward.prplanit.com/beside-member"
@@ -161,7 +161,7 @@ def try_creating(context: EngineContext, namespace: str, body: Json) -> None:
         replaced_specs = [
             pod["spec"]
             for pod in context.kubernetes.list(PODS, namespace)
-            if _pvc_names(pod) & _pvc_names(body) and (pod.get("status") or {}).get("phase") not in ENDED
+            if claims_in_use(pod) & set(claims_of(body))
         ]
         if all(shortage.ends_without(replaced_specs) for shortage in exceeded):
             return
@@ -238,10 +238,6 @@ def _adjust_resource(resources: Json, name: str, message: str) -> None:
             resources[side][name] = f"{int(available * 1000)}m" if name == "cpu" else str(int(available))
     if name in requests and name in limits:
         requests[name] = min(requests[name], limits[name], key=parse_quantity)
-
-
-def _pvc_names(pod: Json) -> set[str]:
-    return {claim["claimName"] for claim in _pvc_volumes(pod)}
 
 
 def _pvc_volumes(pod: Json) -> list[Json]:

@@ -7,17 +7,13 @@ from typing import Any
 
 from hasteward.domain.errors import HastewardError, RunFailed
 from hasteward.domain.events import Warned
+from hasteward.domain.kubernetes_objects import claims_of
 from hasteward.domain.suggestion import Hint, kubectl
 from hasteward.pipelines.common.helper_failures import note_failure, note_start, recent_failures
 from hasteward.pipelines.common.waiting import Wait
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import PODS, ApiNotFound, Json
-from hasteward_kubernetes.domain.holdups import (
-    SCHEDULING_SECONDS,
-    claims_of,
-    container_error,
-    unschedulable_reason,
-)
+from hasteward_kubernetes.domain.holdups import SCHEDULING_SECONDS, container_error, unschedulable_reason
 from hasteward_kubernetes.domain.quota import format_quantity, pod_usage
 
 POLL_SECONDS = 0.5

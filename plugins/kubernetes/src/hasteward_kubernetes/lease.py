@@ -21,6 +21,7 @@ from typing import Any
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, Refused
 from hasteward.domain.events import Warned
+from hasteward.domain.kubernetes_objects import parse_timestamp
 from hasteward.domain.lock_holder import describe_holder, holder_facts, work_words
 from hasteward.domain.restore.history import Restores
 from hasteward.domain.suggestion import Hint, Suggestion, kubectl
@@ -97,15 +98,6 @@ def is_dead_here(holder: str) -> bool:
         return False
     pid = facts.get("pid", "")
     return pid.isdigit() and _start_time(int(pid)) != facts.get("start")
-
-
-def _parse_time(text: object) -> datetime | None:
-    """Parse an ISO 8601 time. Return None if `text` is invalid or has no time zone."""
-    try:
-        moment = datetime.fromisoformat(str(text))
-    except ValueError:
-        return None
-    return moment if moment.tzinfo else None
 
 
 def _format_time(moment: datetime) -> str:
@@ -199,7 +191,7 @@ def _is_abandoned(context: EngineContext, cluster: ClusterRef, lease: Json) -> b
     holder = str(spec.get("holderIdentity") or "")
     if not holder or is_dead_here(holder):
         return True
-    renewed = _parse_time(spec.get("renewTime"))
+    renewed = parse_timestamp(spec.get("renewTime"))
     duration = timedelta(seconds=int(spec.get("leaseDurationSeconds") or DURATION_SECONDS))
     # abs(): a time far in the future comes from a wrong clock, and does not keep the Lease valid
     age = duration if renewed is None else abs(context.clock.now() - renewed)
@@ -241,7 +233,7 @@ def lease_holder(kubernetes: Kubernetes, cluster: ClusterRef, now: datetime) -> 
         spec = kubernetes.get(LEASES, cluster.namespace, lease_name(cluster)).get("spec") or {}
     except ApiNotFound:
         return ""
-    renewed = _parse_time(spec.get("renewTime"))
+    renewed = parse_timestamp(spec.get("renewTime"))
     holder = str(spec.get("holderIdentity") or "")
     duration = timedelta(seconds=int(spec.get("leaseDurationSeconds") or DURATION_SECONDS))
     return holder if renewed is not None and abs(now - renewed) < duration else ""

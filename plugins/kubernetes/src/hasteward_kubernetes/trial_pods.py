@@ -16,12 +16,13 @@ from dataclasses import dataclass
 from decimal import Decimal
 
 from hasteward.domain.errors import HastewardError, Refused
+from hasteward.domain.kubernetes_objects import claims_of
 from hasteward.pipelines.common.helper_failures import note_failure
 from hasteward.pipelines.common.waiting import Wait
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import PODS, Json
 from hasteward_kubernetes.admission import create_pod_if_room, try_creating
-from hasteward_kubernetes.domain.holdups import claims_of, container_error, unschedulable_reason
+from hasteward_kubernetes.domain.holdups import container_error, unschedulable_reason
 from hasteward_kubernetes.domain.quota import format_quantity, pod_usage
 from hasteward_kubernetes.helper_starts import ENDED, RESOURCES, remove_pod, start_advice
 

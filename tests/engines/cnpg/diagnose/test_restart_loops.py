@@ -124,6 +124,13 @@ def test_a_server_that_was_ready_and_hangs_is_restarted_when_it_has_been_waited_
     assert down(pod_of(RUNS, 0, since="03:19:00")) == RESTARTED
 
 
+def test_the_exit_status_of_the_previous_container_is_a_number() -> None:
+    ended = {"terminated": {"exitCode": 4, "reason": "Error"}}
+    found = parse_pod({"status": {"containerStatuses": [{"name": "postgres", "lastState": ended}]}}, NOW)
+
+    assert (found.last, found.last_exit_status) == ("exit 4, Error", 4)
+
+
 @pytest.mark.parametrize("status", [{}, {"conditions": [{"type": "Ready"}]}, {"conditions": [None]}])
 def test_a_pod_that_tells_nothing_of_when_it_was_ready_proves_nothing(status: dict[str, Any]) -> None:
     row = {"name": "postgres", "ready": False, "restartCount": 9, "state": LOOPS}

@@ -13,6 +13,7 @@ from hasteward_kubernetes.domain.quota import (
     parse_shortages,
     pod_usage,
     quotas_without_room,
+    scale_quantity,
     side_and_resource,
 )
 
@@ -33,6 +34,13 @@ def limited(cpu: str, **more: str) -> dict[str, Any]:
 )
 def test_quantities(text: object, value: Any) -> None:
     assert parse_quantity(text) == Decimal(value)
+
+
+@pytest.mark.parametrize(
+    ("text", "twice"), [("1.5Gi", "3Gi"), ("250m", "500m"), ("50", "100"), ("1e+9", "2000000000")]
+)
+def test_a_scaled_quantity_keeps_its_unit(text: str, twice: str) -> None:
+    assert scale_quantity(text, 2) == twice
 
 
 def test_what_is_no_quantity_is_an_error() -> None:

@@ -5,6 +5,8 @@ from __future__ import annotations
 from datetime import datetime
 from typing import Any
 
+from hasteward import seconds_since
+
 #: a timestamp further in the future cannot be compared with our clock
 _SKEW_SECONDS = 60.0
 
@@ -14,11 +16,7 @@ def age_of(moment: Any, now: datetime | None) -> float | None:
 
     Clocks differ, so a timestamp less than a minute in the future has age 0. A later timestamp gives None.
     """
-    try:
-        then = datetime.fromisoformat(str(moment))
-    except ValueError:
+    seconds = seconds_since(moment, now)
+    if seconds is None or seconds <= -_SKEW_SECONDS:
         return None
-    if now is None or then.tzinfo is None:
-        return None
-    seconds = (now - then).total_seconds()
-    return max(0.0, seconds) if seconds > -_SKEW_SECONDS else None
+    return max(0.0, seconds)

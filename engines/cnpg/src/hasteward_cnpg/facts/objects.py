@@ -9,7 +9,7 @@ from datetime import datetime
 from posixpath import normpath
 from typing import Any
 
-from hasteward import ClusterRef, Helper, Mount, Provisions
+from hasteward import ClusterRef, Helper, Mount, Provisions, find_condition, parse_timestamp
 from hasteward_cnpg.evidence import ClaimState, ClusterFacts, ContainerState, FailedJoin, PodFacts
 from hasteward_cnpg.facts.ages import age_of
 from hasteward_cnpg.facts.names import claim_of
@@ -82,7 +82,7 @@ def parse_cluster(body: Mapping[str, Any], now: datetime | None = None) -> Clust
         held=HELD_BY in annotations,
         reported_ready=frozenset(mapping(status.get("instancesStatus")).get("healthy") or ()),
         archives=_may_archive(spec),
-        archive_error=_archive_error(_condition(status, "ContinuousArchiving")),
+        archive_error=_archive_error(find_condition(status, "ContinuousArchiving")),
         slot_prefix=str(slots.get("slotPrefix") or SLOT_PREFIX),
         diverged=_diverged_replicas(status),
     )
@@ -204,7 +204,7 @@ def parse_pod(body: Mapping[str, Any], now: datetime | None = None) -> PodFacts:
         fresh=_was_never_ready(status),
         last=_describe_termination(last_termination),
         last_exit_status=last_termination.get("exitCode"),
-        unplaced=_scheduler_message(_condition(status, "PodScheduled")),
+        unplaced=_scheduler_message(find_condition(status, "PodScheduled")),
     )
 
 
@@ -219,7 +219,7 @@ def _parse_container_state(state: Mapping[str, Any]) -> ContainerState:
 def _server_unready_since(pod: Mapping[str, Any]) -> Any:
     """Return the timestamp since which the pod's server counts as not ready, or None while it is ready."""
     status = mapping(pod.get("status"))
-    if not _condition(status, "Ready"):
+    if not find_condition(status, "Ready"):
         return mapping(pod.get("metadata")).get("creationTimestamp")
     if _was_never_ready(status):
         # A clone in the init container may take hours, which do not count as the server's startup time.
@@ -243,11 +243,6 @@ def _termination(container: Mapping[str, Any], state: str) -> Mapping[str, Any]:
     return mapping(mapping(container.get(state)).get("terminated"))
 
 
-def _condition(status: Mapping[str, Any], kind: str) -> Mapping[str, Any]:
-    """Return the condition of type `kind` in an object's status, or ``{}`` if there is none."""
-    return _find_by(status.get("conditions"), "type", kind)
-
-
 def _scheduler_message(condition: Mapping[str, Any]) -> str:
     """Return the scheduler's message if a ``PodScheduled`` condition says that no node fits, else ""."""
     if condition.get("status") != "False" or condition.get("reason") != "Unschedulable":
@@ -257,7 +252,7 @@ def _scheduler_message(condition: Mapping[str, Any]) -> str:
 
 def _unready_since(status: Mapping[str, Any]) -> Any:
     """Return when the pod stopped being ready, or when it started if it never was; None while it is ready."""
-    ready = _condition(status, "Ready")
+    ready = find_condition(status, "Ready")
     return ready.get("lastTransitionTime") if ready.get("status") == "False" else None
 
 
@@ -267,12 +262,11 @@ def _was_never_ready(status: Mapping[str, Any]) -> bool | None:
     The kubelet marks a new pod as not ready as soon as it starts. So the pod was never ready if its Ready
     condition last changed within about two seconds of its start time.
     """
-    try:
-        unready_since = datetime.fromisoformat(str(_unready_since(status)))
-        started = datetime.fromisoformat(str(status.get("startTime")))
-        return (unready_since - started).total_seconds() < _FIRST_SECONDS
-    except ValueError, TypeError:
+    unready_since = parse_timestamp(_unready_since(status))
+    started = parse_timestamp(status.get("startTime"))
+    if unready_since is None or started is None:
         return None
+    return (unready_since - started).total_seconds() < _FIRST_SECONDS
 
 
 def _describe_termination(termination: Mapping[str, Any]) -> str:
@@ -414,7 +408,7 @@ def _pod_phase(pod: Mapping[str, Any]) -> str:
 
 def _why_unschedulable(pod: Mapping[str, Any]) -> str:
     """Return the scheduler's message if no node fits the pod, else ""."""
-    return _scheduler_message(_condition(mapping(pod.get("status")), "PodScheduled"))
+    return _scheduler_message(find_condition(mapping(pod.get("status")), "PodScheduled"))
 
 
 def _claim_state(body: Mapping[str, Any], metadata: Mapping[str, Any]) -> ClaimState:

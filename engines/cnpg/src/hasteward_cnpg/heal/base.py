@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from dataclasses import dataclass
 
-from hasteward import Act, ClusterRef, Entry, PodRef, Record, StepHandler
+from hasteward import Act, ClusterRef, Entry, PodRef, Record, StepHandler, claims_of
 from hasteward_cnpg.heal.client import ClusterClient
 
 
@@ -28,11 +28,6 @@ def helper_of(cluster: ClusterRef, act: Act) -> PodRef:
     return PodRef(cluster.namespace, str(body["metadata"]["name"]), container)
 
 
-def claims_of(act: Act) -> list[str]:
+def helper_claims(act: Act) -> list[str]:
     """Return the names of the PVCs mounted by the helper pod whose manifest is stored in `act`."""
-    volumes = json.loads(act.args["manifest"])["spec"]["volumes"]
-    return [
-        volume["persistentVolumeClaim"]["claimName"]
-        for volume in volumes
-        if "persistentVolumeClaim" in volume
-    ]
+    return claims_of(json.loads(act.args["manifest"]))

@@ -19,6 +19,7 @@ from hasteward import (
     RunFailed,
     Suggestion,
     Wait,
+    claims_in_use,
     is_helper,
     short,
 )
@@ -157,16 +158,8 @@ class ClusterClient:
 
         The whole namespace is searched, because Jobs mount the PVCs too and have other labels.
         """
-        pods = []
-        for body in context.kubernetes.list(PODS, self.cluster.namespace):
-            has_finished = mapping(body.get("status")).get("phase") in {"Succeeded", "Failed"}
-            mounted = set()
-            for volume in mapping(body.get("spec")).get("volumes") or ():
-                claim = mapping(mapping(volume).get("persistentVolumeClaim"))
-                mounted.add(str(claim.get("claimName") or ""))
-            if name_of(body) != helper and not has_finished and mounted & set(claims):
-                pods.append(body)
-        return pods
+        pods = context.kubernetes.list(PODS, self.cluster.namespace)
+        return [pod for pod in pods if claims_in_use(pod) & set(claims) and name_of(pod) != helper]
 
     def check_not_primary(self, context: EngineContext, member: str) -> ClusterFacts:
         """Raise Refused if the member is the current or the target primary, or if a switchover is in

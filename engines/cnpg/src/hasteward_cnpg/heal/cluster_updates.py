@@ -4,12 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from hasteward import ApiConflict, EngineContext, Json, Resource, Wait
+from hasteward import EngineContext, Json, Resource, Wait, compare_and_swap
 from hasteward_cnpg.facts.objects import mapping
-from hasteward_cnpg.heal.client import POLL_SECONDS, ClusterClient
+from hasteward_cnpg.heal.client import ClusterClient
 from hasteward_cnpg.resources import CLUSTERS
-
-_PATCH_ATTEMPTS = 20
 
 
 def update_cluster(
@@ -24,24 +22,15 @@ def update_cluster(
     `resource` is what gets patched: the Cluster itself, or its status subresource.
     """
     cluster = client.cluster
-    wait = Wait(context, "heal", "others to stop changing the Cluster")
-    for attempt in range(1, _PATCH_ATTEMPTS + 1):
-        body = context.kubernetes.get(CLUSTERS, cluster.namespace, cluster.name)
-        patch = change(body)
-        if patch is None:
-            return
-        metadata = dict(mapping(patch.get("metadata")))
-        metadata["resourceVersion"] = mapping(body.get("metadata")).get("resourceVersion")
-        patch = {**patch, "metadata": metadata}
-        try:
-            context.check_lease()
-            context.kubernetes.patch(resource, cluster.namespace, cluster.name, patch)
-        except ApiConflict:
-            if attempt == _PATCH_ATTEMPTS:
-                raise
-            wait.sleep(POLL_SECONDS)
-        else:
-            return
+    compare_and_swap(
+        context,
+        resource,
+        cluster.namespace,
+        cluster.name,
+        read=lambda: context.kubernetes.get(CLUSTERS, cluster.namespace, cluster.name),
+        change=change,
+        wait=Wait(context, "heal", "others to stop changing the Cluster"),
+    )
 
 
 def update_annotation(

@@ -25,7 +25,7 @@ from hasteward_cnpg.analyse.remedy import crash_loop, is_lost
 from hasteward_cnpg.collect.triage import collect, read_cluster
 from hasteward_cnpg.evidence.directory import Leftovers
 from hasteward_cnpg.facts.objects import mapping, parse_pod
-from hasteward_cnpg.heal.base import BaseStep, claims_of, helper_of
+from hasteward_cnpg.heal.base import BaseStep, helper_claims, helper_of
 from hasteward_cnpg.heal.client import PATIENCE_SECONDS, POLL_SECONDS
 from hasteward_cnpg.heal.paused_status import check_deletable
 from hasteward_cnpg.plan.acts import StepKind
@@ -121,7 +121,7 @@ class HelperPod(BaseStep):
         """Create the act's helper pod as `do` says. Without `wait`, it may not be running yet."""
         body = json.loads(act.args["manifest"])
         name = str(body["metadata"]["name"])
-        claims = claims_of(act)
+        claims = helper_claims(act)
         for stale_helper in self.client.stale_helpers(context, claims, name):
             end_helper(context, self.client.cluster.namespace, stale_helper)
         others = self.client.pods_using(context, claims, name)

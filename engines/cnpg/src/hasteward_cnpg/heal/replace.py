@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from hasteward import PERSISTENT_VOLUME_CLAIMS, Act, ApiNotFound, EngineContext, Memo, Record, StepHandler
 from hasteward_cnpg.collect.clusters import data_claims
 from hasteward_cnpg.facts.objects import parse_volumes
-from hasteward_cnpg.heal.base import claims_of, entry_of
+from hasteward_cnpg.heal.base import entry_of, helper_claims
 from hasteward_cnpg.heal.recheck import Rechecked
 from hasteward_cnpg.heal.volumes import VolumeMaintenance
 from hasteward_cnpg.plan.acts import StepKind
@@ -45,7 +45,7 @@ class ReplaceVolumes(StepHandler):
         # A resumed run may find the data PVC deleted already. That PVC has the member's name.
         if act.member in claims.owners:
             Rechecked(_DeleteDataClaim(self.volumes), self.volumes).do(context, act, record, memo)
-        for claim in claims_of(entry_of(record, StepKind.HELPER).act):
+        for claim in helper_claims(entry_of(record, StepKind.HELPER).act):
             if claim != act.member:
                 _delete_claim(context, client.cluster.namespace, claim)
 

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 from datetime import datetime
 from typing import Any
 
-from hasteward import Provisions, is_helper
+from hasteward import Provisions, claims_in_use, find_condition, is_helper, seconds_since
 from hasteward_galera.evidence import (
     ClaimFacts,
     ClusterFacts,
@@ -83,7 +83,7 @@ def parse_cluster(body: Mapping[str, Any], now: datetime | None = None) -> Clust
         bootstrap_pod=str(bootstrap.get("pod") or ""),
         held=SUSPENDED_BY in mapping(body["metadata"].get("annotations")),
         storage=str(mapping(spec.get("storage")).get("size") or ""),
-        bootstrap_seconds=_seconds_since(bootstrap_time, now) if bootstrap_time else math.inf,
+        bootstrap_seconds=_proven_age(bootstrap_time, now) if bootstrap_time else math.inf,
         creating="GaleraConfigured" not in conditions and "GaleraReady" not in conditions,
         updating=_is_updating(spec, conditions),
         switches=_can_switch_primary(spec, conditions),
@@ -100,7 +100,7 @@ def _parse_condition(row: Mapping[str, Any], now: datetime | None) -> Condition:
         status=str(row["status"]),
         reason=str(row.get("reason", "")),
         message=" ".join(str(row.get("message", "")).split()),
-        seconds=_seconds_since(str(row.get("lastTransitionTime") or ""), now),
+        seconds=_proven_age(row.get("lastTransitionTime"), now),
     )
 
 
@@ -169,11 +169,13 @@ def _can_switch_primary(spec: Mapping[str, Any], conditions: Mapping[str, Condit
     return not is_update_running
 
 
-def _seconds_since(time: str, now: datetime | None) -> float:
-    """Return the seconds from the timestamp `time` to `now`, or 0 if either is missing."""
-    if not time or now is None:
-        return 0.0
-    return (now - datetime.fromisoformat(time)).total_seconds()
+def _proven_age(timestamp: object, now: datetime | None) -> float:
+    """Return the seconds that have provably passed since `timestamp`.
+
+    Without a time that is 0, so that no state is taken for overdue because its age is unknown.
+    """
+    age = seconds_since(timestamp, now)
+    return 0.0 if age is None else age
 
 
 def _parse_operator_states(rows: object) -> dict[str, OperatorState]:
@@ -250,10 +252,6 @@ def parse_pod(body: Mapping[str, Any]) -> PodFacts:
     reason = str(state_details[0].get("reason", "")) if state_details else ""
     termination = mapping(state.get("terminated") or mapping(container.get("lastState")).get("terminated"))
     security = mapping(spec.get("securityContext"))
-    conditions = status.get("conditions") or ()
-    unscheduled = [
-        row for row in conditions if row.get("type") == "PodScheduled" and row["status"] == "False"
-    ]
     return PodFacts(
         phase=str(status.get("phase", "Unknown")),
         terminating="deletionTimestamp" in metadata,
@@ -263,7 +261,7 @@ def parse_pod(body: Mapping[str, Any]) -> PodFacts:
         restarts=int(container.get("restartCount", 0)),
         uid=str(metadata.get("uid", "")),
         node=str(spec.get("nodeName", "")),
-        scheduled=not unscheduled,
+        scheduled=find_condition(status, "PodScheduled").get("status") != "False",
         account=str(spec.get("serviceAccountName", "")),
         user=int(security.get("runAsUser", USER)),
         group=int(security.get("fsGroup", security.get("runAsGroup", USER))),
@@ -276,27 +274,15 @@ def parse_pod(body: Mapping[str, Any]) -> PodFacts:
 
 def unready_seconds(pod: Mapping[str, Any], now: datetime) -> float:
     """Return for how long a pod has not been ready; 0 if it is ready."""
-    for row in mapping(pod.get("status")).get("conditions") or ():
-        if row.get("type") == "Ready":
-            return 0.0 if row["status"] == "True" else _parse_condition(row, now).seconds
-    # A pod that was never scheduled has no such condition.
-    return _seconds_since(str(pod["metadata"].get("creationTimestamp") or ""), now)
+    ready = find_condition(pod.get("status"), "Ready")
+    if not ready:  # the pod was never scheduled
+        return _proven_age(pod["metadata"].get("creationTimestamp"), now)
+    return 0.0 if ready["status"] == "True" else _proven_age(ready.get("lastTransitionTime"), now)
 
 
 def pvcs_in_use(body: Mapping[str, Any]) -> frozenset[str]:
     """Return the names of the PVCs that a pod uses; none if it has ended or waits at the scheduling gate."""
-    spec = mapping(body.get("spec"))
-    if mapping(body.get("status")).get("phase") in {"Succeeded", "Failed"} or is_gated(spec):
-        return frozenset()
-    return claims_of(body)
-
-
-def claims_of(pod: Mapping[str, Any]) -> frozenset[str]:
-    """Return the names of the PVCs in a pod's spec, whatever the pod's state is."""
-    volumes = mapping(pod.get("spec")).get("volumes") or ()
-    return frozenset(
-        str(row["persistentVolumeClaim"]["claimName"]) for row in volumes if row.get("persistentVolumeClaim")
-    )
+    return frozenset() if is_gated(mapping(body.get("spec"))) else claims_in_use(body)
 
 
 def parse_claim(body: Mapping[str, Any], member: str, pods: Iterable[Mapping[str, Any]]) -> ClaimFacts:

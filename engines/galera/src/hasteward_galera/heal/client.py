@@ -27,20 +27,20 @@ from hasteward import (
     Suggestion,
     Wait,
     Warned,
+    compare_and_swap,
     delete_pod,
     end_helper,
+    find_condition,
     is_helper,
     kubectl,
 )
 from hasteward_galera.diagnose.commands import RESTART_OPERATOR
 from hasteward_galera.facts.objects import is_gated, mapping, name_of, pvcs_in_use, recovery_job_member
-from hasteward_galera.heal.polling import POLL_SECONDS, poll_until_done
+from hasteward_galera.heal.polling import poll_until_done
 from hasteward_galera.resources import MARIADBS, STATEFUL_SETS, SUSPENDED_BY
 
 _STATUS = Resource(MARIADBS.group, MARIADBS.version, f"{MARIADBS.plural}/status")
 _GALERA_READY = "GaleraReady"
-#: attempts to change an object that others change too
-_TRIES = 20
 #: what a StatefulSet is recreated with; the API server sets the rest
 _KEPT_METADATA = ("name", "namespace", "labels", "annotations", "ownerReferences")
 #: a switchover takes the operator about a second
@@ -77,26 +77,16 @@ class ClusterClient:
 
         Return False if nothing was patched, because `change` returned None or the StatefulSet does not exist.
         """
-        wait = Wait(context, "heal", f"others to stop changing {self.cluster.name}")
-        for attempt in range(1, _TRIES + 1):
-            body = self.stateful_set(context) if resource is STATEFUL_SETS else self.mariadb(context)
-            if body is None:
-                return False
-            patch = change(body)
-            if patch is None:
-                return False
-            version = body["metadata"].get("resourceVersion")
-            patch["metadata"] = {**mapping(patch.get("metadata")), "resourceVersion": version}
-            context.check_lease()
-            try:
-                context.kubernetes.patch(resource, self.cluster.namespace, self.cluster.name, patch)
-            except ApiConflict:
-                if attempt == _TRIES:
-                    raise
-                wait.sleep(POLL_SECONDS)
-            else:
-                break
-        return True
+        read = self.stateful_set if resource is STATEFUL_SETS else self.mariadb
+        return compare_and_swap(
+            context,
+            resource,
+            self.cluster.namespace,
+            self.cluster.name,
+            read=lambda: read(context),
+            change=change,
+            wait=Wait(context, "heal", f"others to stop changing {self.cluster.name}"),
+        )
 
     def suspend(self, context: EngineContext, run: str) -> None:
         """Suspend the MariaDB for `run`.
@@ -161,7 +151,7 @@ class ClusterClient:
                 advise_at = math.inf
             elif (
                 context.clock.monotonic() > advise_at
-                and _condition(body, "Ready").get("reason") == "Suspending"
+                and find_condition(body.get("status"), "Ready").get("reason") == "Suspending"
             ):
                 text = Hint("the operator does not react; if it is not running, start it: ", _SHOW_OPERATOR)
                 context.reporter.emit(Warned("heal.operator_busy", text))
@@ -205,7 +195,8 @@ class ClusterClient:
 
     def is_latched(self, context: EngineContext) -> bool:
         """Tell whether GaleraReady is False: an operator that is resumed then stops all members."""
-        return _condition(self.mariadb(context), _GALERA_READY).get("status") == "False"
+        status = self.mariadb(context).get("status")
+        return find_condition(status, _GALERA_READY).get("status") == "False"
 
     def latch(self, context: EngineContext, run: str) -> None:
         """Set GaleraReady to False, so that no probe kills a member that is not Synced yet.
@@ -232,7 +223,7 @@ class ClusterClient:
 
         def change(body: Json) -> Json | None:
             rows = mapping(body.get("status")).get("conditions") or []
-            if _condition(body, _GALERA_READY).get("status") in {None, wanted["status"]}:
+            if find_condition(body.get("status"), _GALERA_READY).get("status") in {None, wanted["status"]}:
                 return None
             changed = [row | ready if row["type"] == _GALERA_READY else row for row in rows]
             forgotten = {"galeraRecovery": None} if wanted["status"] == "False" else {}
@@ -480,7 +471,7 @@ def _forget_suspension(body: Json) -> Json | None:
     The Ready condition keeps the reason "Suspended" from an earlier suspension until a reconciliation pass
     ends. It would be mistaken for the confirmation of the new suspension.
     """
-    if _condition(body, "Ready").get("reason") != "Suspended":
+    if find_condition(body.get("status"), "Ready").get("reason") != "Suspended":
         return None
     asked = {"reason": "Suspending", "message": "Waiting for the operator to confirm the suspension"}
     rows = [row | asked if row["type"] == "Ready" else row for row in body["status"]["conditions"]]
@@ -489,10 +480,10 @@ def _forget_suspension(body: Json) -> Json | None:
 
 def _why_busy(body: Json) -> str:
     """Describe what the operator is still doing, or return "" once it has confirmed the suspension."""
-    ready = _condition(body, "Ready")
+    ready = find_condition(body.get("status"), "Ready")
     if ready.get("reason") == "Suspended":
         return ""
-    if _condition(body, _GALERA_READY).get("status") == "False":
+    if find_condition(body.get("status"), _GALERA_READY).get("status") == "False":
         return "it ends the current step of its recovery first, which can take five minutes"
     return f"condition Ready is {ready.get('reason') or 'missing'} ({ready.get('message') or 'no message'})"
 
@@ -506,9 +497,3 @@ def _forced_pod(body: Json) -> str:
     """Return the MariaDB's `forceClusterBootstrapInPod`, or "" if it is not set."""
     recovery = mapping(galera_spec(body).get("recovery"))
     return str(recovery.get("forceClusterBootstrapInPod") or "")
-
-
-def _condition(body: Json, name: str) -> Json:
-    """Return the object's status condition of this type, or {} if it has none."""
-    rows = mapping(body.get("status")).get("conditions") or ()
-    return next((dict(row) for row in rows if row.get("type") == name), {})

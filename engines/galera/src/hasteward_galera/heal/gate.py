@@ -22,12 +22,12 @@ from hasteward import (
     Refused,
     RunFailed,
     Suggestion,
+    claims_of,
     kubectl,
 )
 from hasteward_galera.analyse import server_of
 from hasteward_galera.facts.formatting import listed
 from hasteward_galera.facts.objects import (
-    claims_of,
     is_gated,
     mapping,
     name_of,

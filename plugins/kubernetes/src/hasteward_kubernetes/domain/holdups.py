@@ -12,6 +12,7 @@ from datetime import datetime
 from enum import StrEnum
 from typing import Any
 
+from hasteward.domain.kubernetes_objects import claims_of, find_condition, seconds_since
 from hasteward.domain.report import Diagnosis, Health, Severity, TriageReport
 from hasteward.domain.suggestion import Hint, kubectl
 from hasteward_kubernetes.domain.quota import quotas_without_room
@@ -141,7 +142,7 @@ class Workload:
         pod = self.pods[name]
         metadata = pod["metadata"]
         status = pod.get("status") or {}
-        ready = _condition(status, "Ready")
+        ready = find_condition(status, "Ready")
         if "deletionTimestamp" in metadata:
             # the timestamp is the end of the grace period
             grace = metadata.get("deletionGracePeriodSeconds") or 0
@@ -159,25 +160,17 @@ class Workload:
         pod = self.pods.get(name)
         if pod is None or "deletionTimestamp" in pod["metadata"]:
             return False
-        return _condition(pod.get("status") or {}, "Ready").get("status") == "True"
+        return find_condition(pod.get("status"), "Ready").get("status") == "True"
 
     def seconds_since(self, timestamp: object) -> float:
         """Return the age of an RFC 3339 timestamp. Without one it is infinite: grace needs proof of youth."""
-        try:
-            return (self.now - datetime.fromisoformat(str(timestamp))).total_seconds()
-        except ValueError, TypeError:
-            return float("inf")
-
-
-def claims_of(pod: _Object) -> list[str]:
-    """Return the names of the PVCs that a pod mounts."""
-    volumes = (pod.get("spec") or {}).get("volumes") or ()
-    return [row["persistentVolumeClaim"]["claimName"] for row in volumes if row.get("persistentVolumeClaim")]
+        age = seconds_since(timestamp, self.now)
+        return float("inf") if age is None else age
 
 
 def unschedulable_reason(status: Mapping[str, Any]) -> str:
     """Return the scheduler's reason why no node takes a pod with this status; "" if it gives none."""
-    scheduled = _condition(status, "PodScheduled")
+    scheduled = find_condition(status, "PodScheduled")
     if scheduled.get("status") == "True" or scheduled.get("reason") != "Unschedulable":
         return ""
     return str(scheduled.get("message") or "it is unschedulable")
@@ -194,10 +187,6 @@ def _waiting_error(status: Mapping[str, Any], reasons: Collection[str]) -> str:
         if waiting.get("reason") in reasons:
             return f"{waiting['reason']}: {waiting.get('message') or 'no message'}"
     return ""
-
-
-def _condition(status: Mapping[str, Any], kind: str) -> _Object:
-    return next((row for row in status.get("conditions") or () if row.get("type") == kind), {})
 
 
 def _containers(status: Mapping[str, Any]) -> list[_Object]:

@@ -23,10 +23,21 @@ _EXCEEDED = re.compile(r"exceeded quota: [^,]+, requested: (\S+), used: (\S+), l
 
 def parse_quantity(quantity: object) -> Decimal:
     """Parse a Kubernetes quantity such as ``250m`` or ``1.5Gi``. Raises ValueError if it is invalid."""
+    number, unit = _number_and_unit(quantity)
+    return number * _FACTORS[unit]
+
+
+def scale_quantity(quantity: object, factor: int) -> str:
+    """Multiply a Kubernetes quantity, and keep its unit. Raises ValueError if it is invalid."""
+    number, unit = _number_and_unit(quantity)
+    return f"{(number * factor).normalize():f}{unit}"
+
+
+def _number_and_unit(quantity: object) -> tuple[Decimal, str]:
     match = _QUANTITY.fullmatch(str(quantity))
     if match is None:
         raise ValueError(f"{quantity!r} is not a quantity")
-    return Decimal(match[1]) * _FACTORS[match[2]]
+    return Decimal(match[1]), match[2]
 
 
 def side_and_resource(key: str) -> tuple[str, str]:

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import Any
+
+from hasteward.domain.kubernetes_objects import find_condition, seconds_since
 
 _Object = Mapping[str, Any]
 
@@ -78,12 +80,12 @@ def _why_not_available(pod: _Object | None, min_ready_seconds: int, now: datetim
     if "deletionTimestamp" in pod["metadata"]:
         return "is being deleted"
     status = pod.get("status") or {}
-    ready: _Object = next((row for row in status.get("conditions") or () if row.get("type") == "Ready"), {})
+    ready = find_condition(status, "Ready")
     if status.get("phase") != "Running" or ready.get("status") != "True":
         return "is not ready"
     if not min_ready_seconds:
         return ""
-    since = ready.get("lastTransitionTime")
-    if since and now - datetime.fromisoformat(since) >= timedelta(seconds=min_ready_seconds):
+    ready_seconds = seconds_since(ready.get("lastTransitionTime"), now)
+    if ready_seconds is not None and ready_seconds >= min_ready_seconds:
         return ""
     return f"has not been ready for {min_ready_seconds} s yet (minReadySeconds)"

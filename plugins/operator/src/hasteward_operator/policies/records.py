@@ -14,6 +14,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
 from hasteward.app.output.document import dumps, stamp
+from hasteward.domain.kubernetes_objects import parse_timestamp
 from hasteward.domain.snapshots.gaps import BackupGap
 from hasteward.ports.discovery import FoundCluster, annotated_time
 from hasteward_commands.gap_output import gaps_of
@@ -232,7 +233,7 @@ def _parse_gaps(row: Json) -> tuple[BackupGap, ...]:
 
 def _parse_time(text: str) -> datetime:
     """Parse an ISO time. Raise ValueError if it has no zone, or a year at which arithmetic could overflow."""
-    time = datetime.fromisoformat(text)
-    if time.tzinfo is None or time.year not in _YEARS:
+    time = parse_timestamp(text)
+    if time is None or time.year not in _YEARS:
         raise ValueError(text)
     return time

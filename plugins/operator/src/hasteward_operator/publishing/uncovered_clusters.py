@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from datetime import UTC, datetime, timedelta
 
+from hasteward.domain.kubernetes_objects import parse_timestamp
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import Json
 
@@ -37,11 +38,11 @@ class UncoveredClusters:
         """
         cutoff = now - _TIME_TO_ASSIGN
         policy_creations = (
-            _parse_time(body["metadata"].get("creationTimestamp")) or _LONG_AGO for body in policies
+            parse_timestamp(body["metadata"].get("creationTimestamp")) or _LONG_AGO for body in policies
         )
         if min(policy_creations, default=now) > cutoff:
             return []
-        times = [_parse_time((body.get("status") or {}).get(NOTIFIED_FIELD)) for body in policies]
+        times = [parse_timestamp((body.get("status") or {}).get(NOTIFIED_FIELD)) for body in policies]
         notified_until = max((time for time in (self.notified_until, *times) if time), default=None)
         to_report = []
         for cluster in uncovered:
@@ -58,7 +59,3 @@ def _creation_time(cluster: FoundCluster) -> datetime:
     if cluster.declared_by and cluster.declared_by.created:
         return cluster.declared_by.created
     return _LONG_AGO
-
-
-def _parse_time(text: str | None) -> datetime | None:
-    return datetime.fromisoformat(text) if text else None

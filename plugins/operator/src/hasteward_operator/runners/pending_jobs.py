@@ -8,6 +8,7 @@ from datetime import datetime
 from typing import NamedTuple
 
 from hasteward.domain.errors import HastewardError
+from hasteward.domain.kubernetes_objects import claims_of
 from hasteward.ports.context import Clock
 from hasteward.ports.kubernetes import EVENTS, PODS, Json, Kubernetes
 from hasteward_kubernetes.domain.quota import parse_shortages
@@ -144,10 +145,8 @@ def _pvc_mounts(pods: Iterable[Json]) -> list[_PvcMount]:
     """Return the PVCs of these pods, each with its pod's node."""
     mounts = []
     for pod in pods:
-        spec = pod.get("spec") or {}
-        for volume in spec.get("volumes") or ():
-            if claim := volume.get("persistentVolumeClaim"):
-                mounts.append(_PvcMount(claim["claimName"], spec.get("nodeName") or ""))
+        node = (pod.get("spec") or {}).get("nodeName") or ""
+        mounts += [_PvcMount(claim, node) for claim in claims_of(pod)]
     return mounts
 
 
