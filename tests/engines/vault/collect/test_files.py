@@ -87,6 +87,18 @@ def test_a_last_entry_that_is_not_understood_is_no_answer() -> None:
         parse_log(opened(store({"bao-0": True}, 1, 1)), opened(wrong))
 
 
+@pytest.mark.parametrize(
+    "content",
+    [b"", b"\x90", entry(1, 9)[:-1], entry(1, 9).replace(b"Term\x01", b"Term\xff")],
+    ids=["empty", "no map", "truncated", "negative term"],
+)
+def test_a_damaged_last_entry_is_no_answer(content: bytes) -> None:
+    damaged = bolt({b"logs": {(9).to_bytes(8, "big"): content}})
+
+    with pytest.raises(BoltError, match="could not be parsed"):
+        parse_log(opened(store({"bao-0": True}, 1, 1)), opened(damaged))
+
+
 @settings(max_examples=300, deadline=None)
 @given(st.data())
 def test_a_flipped_bit_gives_the_truth_or_an_error_of_its_own_and_never_hangs(data: st.DataObject) -> None:

@@ -53,6 +53,7 @@ def test_a_changed_byte_is_refused_or_changes_nothing_that_counts(at: int, by: i
     [
         (b"", "it is empty"),
         (gzip.compress(WHOLE), "not a tar|damaged|too early"),
+        (WHOLE[:155] + b"x" + WHOLE[156:], "a header of the tar is damaged"),
         (bytes(2048), "ends too early: meta.json"),
         (WHOLE + b"more", "there is data after"),
         (archive(SHA256SUMS_sealed=b""), "sealed is empty"),

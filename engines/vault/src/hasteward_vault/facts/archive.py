@@ -18,11 +18,8 @@ META, STATE, SUMS, SEALED = "meta.json", "state.bin", "SHA256SUMS", "SHA256SUMS.
 _REQUIRED_FILES = (META, STATE, SUMS, SEALED)
 _SMALL_FILE_LIMIT = 1024 * 1024
 _REGULAR_FILE_TYPES = (b"0", b"\0")
-#: the fields of a tar header
-_NAME_FIELD = slice(0, 100)
-_SIZE_FIELD = slice(124, 136)
-_CHECKSUM_FIELD = slice(148, 156)
-_TYPE_FIELD = slice(156, 157)
+#: the one byte of a tar header that its checksum does not cover, and that `tarfile` does not read
+_LAST_CHECKSUM_BYTE = 155
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,20 +120,20 @@ class Archive:
         if not any(header):
             self._ended = True
             return
+        import tarfile
+
         try:
-            size = int(header[_SIZE_FIELD].rstrip(b"\0 ") or b"0", 8)
-            checksum = int(header[_CHECKSUM_FIELD].rstrip(b"\0 "), 8)
-        except ValueError:
-            raise ArchiveError("it is not a tar archive") from None
-        # The checksum is the sum of the header's bytes, with eight spaces in place of the checksum itself.
-        if sum(header) - sum(header[_CHECKSUM_FIELD]) + 8 * ord(" ") != checksum:
+            file = tarfile.TarInfo.frombuf(header, "utf-8", "replace")
+        except tarfile.HeaderError:
+            is_tar = b"ustar" in header  # the magic number of a header
+            raise ArchiveError(
+                "a header of the tar is damaged" if is_tar else "it is not a tar archive"
+            ) from None
+        if header[_LAST_CHECKSUM_BYTE] not in b" \0":
             raise ArchiveError("a header of the tar is damaged")
-        name = header[_NAME_FIELD].rstrip(b"\0").decode("utf-8", "replace")
-        if (
-            header[_TYPE_FIELD] not in _REGULAR_FILE_TYPES
-            or name not in _REQUIRED_FILES
-            or name in self._lengths
-        ):
+        name = file.name
+        size = file.size
+        if file.type not in _REGULAR_FILE_TYPES or name not in _REQUIRED_FILES or name in self._lengths:
             raise ArchiveError(f"it contains {name!r}, which does not belong in a Raft snapshot")
         if name != STATE and size > _SMALL_FILE_LIMIT:
             raise ArchiveError(f"its {name} has {size} bytes")

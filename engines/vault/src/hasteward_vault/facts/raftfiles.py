@@ -18,8 +18,6 @@ STORE, LOG, PEERS = "vault.db", "raft/raft.db", "raft/peers.json"
 _SERVERS_FIELD = 2
 _SUFFRAGE_FIELD, _ID_FIELD, _ADDRESS_FIELD = 1, 2, 3
 _TERM_FIELD, _INDEX_FIELD = 1, 2
-#: MessagePack stores a number up to this one as a single byte
-_LARGEST_FIXINT = 0x7F
 
 
 def read_position(store: Blocks | None, log: Blocks | None, source: str) -> Reading[RaftLog]:
@@ -121,52 +119,16 @@ def _require_varint(data: bytes, offset: int) -> tuple[int, int]:
 
 def _entry_term(entry: bytes, index: int) -> int:
     """Return the term of an encoded Raft log entry. Raises BoltError unless the entry has this `index`."""
-    fields = _parse_map(entry)
-    if fields.get(b"Index") != index or not isinstance(fields.get(b"Term"), int):
+    import msgpack
+
+    try:
+        # Go writes binary data with the type of text, so nothing may be decoded as UTF-8.
+        fields = msgpack.unpackb(entry, raw=True)
+    except ValueError as error:
+        raise BoltError("a log entry could not be parsed") from error
+    if not isinstance(fields, dict):
+        raise BoltError("a log entry could not be parsed")
+    term = fields.get(b"Term")
+    if fields.get(b"Index") != index or type(term) is not int or term < 0:
         raise BoltError(f"entry {index} of {LOG} could not be parsed")
-    return int(fields[b"Term"] or 0)
-
-
-def _parse_map(data: bytes) -> dict[bytes, int | bytes | None]:
-    """Parse a MessagePack map of up to 15 pairs, the form of a Raft log entry."""
-    if not data or data[0] & 0xF0 != 0x80:  # noqa: PLR2004  a short map
-        raise BoltError("a log entry could not be parsed")
-    pair_count = data[0] & 0x0F
-    offset = 1
-    fields: dict[bytes, int | bytes | None] = {}
-    for _ in range(pair_count):
-        key, offset = _parse_item(data, offset)
-        value, offset = _parse_item(data, offset)
-        if isinstance(key, bytes):
-            fields[key] = value
-    return fields
-
-
-#: the first byte of an item: how many bytes its length, or its value, takes
-_TEXT_LENGTH_WIDTHS = {0xC4: 1, 0xC5: 2, 0xC6: 4, 0xD9: 1, 0xDA: 2, 0xDB: 4}
-_NUMBER_WIDTHS = {0xCC: 1, 0xCD: 2, 0xCE: 4, 0xCF: 8, 0xD0: 1, 0xD1: 2, 0xD2: 4, 0xD3: 8}
-_NIL, _SHORT_TEXT, _SHORT_TEXT_END = 0xC0, 0xA0, 0xC0
-
-
-def _parse_item(data: bytes, offset: int) -> tuple[int | bytes | None, int]:
-    """Return the MessagePack number, string or nil at `offset`, and the offset after it."""
-    if offset >= len(data):
-        raise BoltError("a log entry is truncated")
-    type_byte = data[offset]
-    offset += 1
-    if type_byte <= _LARGEST_FIXINT:
-        return type_byte, offset
-    if type_byte == _NIL:
-        return None, offset
-    if type_byte in _NUMBER_WIDTHS:
-        end = offset + _NUMBER_WIDTHS[type_byte]
-        return int.from_bytes(data[offset:end], "big"), end
-    if _SHORT_TEXT <= type_byte < _SHORT_TEXT_END:
-        begin = offset
-        size = type_byte & 0x1F
-    elif type_byte in _TEXT_LENGTH_WIDTHS:
-        begin = offset + _TEXT_LENGTH_WIDTHS[type_byte]
-        size = int.from_bytes(data[offset:begin], "big")
-    else:
-        raise BoltError("a log entry could not be parsed")
-    return data[begin : begin + size], begin + size
+    return term
