@@ -87,7 +87,7 @@ TESTS = {
 NEWEST = {
     "cnpg": "authority promotion",
     "galera": "authority bootstrap components fence_release gtids hazard last_stop outage standing",
-    "vault": "__init__ leadership survival",
+    "vault": "analysis leadership survival",
 }
 #: The tenth mutant of every function. It is the same in each run, so no run fails by chance.
 SAMPLE = "*__mutmut_10"

@@ -14,7 +14,7 @@ from hasteward.plugins import installed_entry_points
 from hasteward.plugins import load as load_plugins
 from hasteward.ports.context import EngineContext, Run
 from hasteward.ports.kubernetes import PODS
-from hasteward_cnpg.capture import save_pgdata
+from hasteward_cnpg.capture.pgdata import save_pgdata
 from hasteward_cnpg.collect.files import DataLocation
 from hasteward_cnpg.collect.triage import cluster_body
 from hasteward_cnpg.facts.objects import helper_facts

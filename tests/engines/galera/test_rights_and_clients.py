@@ -118,7 +118,7 @@ def test_a_pod_without_a_client_says_so(tmp_path: Path) -> None:
 
 
 def test_the_dump_is_taken_from_the_least_busy_member_other_than_the_primary(stage: Stage) -> None:
-    from hasteward_galera.analyse import analyse
+    from hasteward_galera.analyse.analysis import analyse
     from hasteward_galera.collect.triage import collect
     from hasteward_galera.dump.member_choice import choose_member
 
@@ -132,7 +132,7 @@ def test_the_dump_is_taken_from_the_least_busy_member_other_than_the_primary(sta
 
 
 def test_a_member_outside_the_component_is_never_dumped(stage: Stage) -> None:
-    from hasteward_galera.analyse import analyse
+    from hasteward_galera.analyse.analysis import analyse
     from hasteward_galera.collect.triage import collect
     from hasteward_galera.dump.member_choice import choose_member
 

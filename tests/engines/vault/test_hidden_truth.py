@@ -24,8 +24,9 @@ from hasteward.domain.report import Authority, Remediation
 from hasteward.pipelines.repair.decision import RepairDecision
 from hasteward.pipelines.repair.gates import decide
 from hasteward_kubernetes.domain.recreation import NotRecreated
-from hasteward_vault.analyse import analyse, leads, status_of
-from hasteward_vault.diagnose import report
+from hasteward_vault.analyse.analysis import analyse
+from hasteward_vault.analyse.leadership import leads, status_of
+from hasteward_vault.diagnose.report import report
 from hasteward_vault.evidence import (
     AutopilotPeer,
     Evidence,

@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from hasteward import Absent, Branch, Known, Refused, Remediation, Target
-from hasteward_vault.analyse import analyse
+from hasteward_vault.analyse.analysis import analyse
 from hasteward_vault.evidence import Evidence, MemberEvidence, RaftLog
 from hasteward_vault.plan import repair_plan
 

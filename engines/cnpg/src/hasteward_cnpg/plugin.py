@@ -197,7 +197,7 @@ class CnpgEngine(EngineSpec):
     def triage(self, context: EngineContext, cluster: ClusterRef) -> TriageReport:
         """Read every member and assess the cluster. Changes nothing."""
         from hasteward_cnpg.collect.triage import collect
-        from hasteward_cnpg.diagnose import report
+        from hasteward_cnpg.diagnose.report import report
 
         return report(cluster, collect(context, cluster), patience=context.tuning.heal_seconds)
 
@@ -216,7 +216,7 @@ class CnpgEngine(EngineSpec):
             read_repair_inputs,
         )
         from hasteward_cnpg.collect.timelines import next_timeline
-        from hasteward_cnpg.evidence import Evidence
+        from hasteward_cnpg.evidence.cluster import Evidence
         from hasteward_cnpg.plan.acts import StepKind
         from hasteward_cnpg.plan.pause_takeover import without_pause
         from hasteward_cnpg.plan.promote import promotion_plan
@@ -244,7 +244,7 @@ class CnpgEngine(EngineSpec):
     def plan_stop(self, context: EngineContext, cluster: ClusterRef, report: TriageReport) -> RepairPlan:
         """Plan how to stop servers that run but do not answer, so that triage can read their files."""
         from hasteward_cnpg.collect.repair_inputs import read_repair_inputs
-        from hasteward_cnpg.evidence import Evidence
+        from hasteward_cnpg.evidence.cluster import Evidence
         from hasteward_cnpg.plan.repair import stop_plan
 
         evidence = report.evidence_as(Evidence)
@@ -254,7 +254,7 @@ class CnpgEngine(EngineSpec):
     @hookimpl
     def heal(self, context: EngineContext, cluster: ClusterRef, order: HealRequest) -> None:
         """Perform the repair steps that are recorded in the journal."""
-        from hasteward_cnpg.heal import heal
+        from hasteward_cnpg.heal.run import heal
 
         heal(context, cluster, order)
 
@@ -263,7 +263,7 @@ class CnpgEngine(EngineSpec):
         self, context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: DumpOptions
     ) -> DumpProof:
         """Dump one member, section by section."""
-        from hasteward_cnpg.dump import dump
+        from hasteward_cnpg.dump.run import dump
 
         return dump(context, cluster, sink, options)
 
@@ -279,7 +279,7 @@ class CnpgEngine(EngineSpec):
         self, context: EngineContext, cluster: ClusterRef, source: RestoreSource, options: RestoreOptions
     ) -> RestoreOutcome:
         """Load a snapshot beside the live databases, then swap them in one transaction."""
-        from hasteward_cnpg.restore import restore
+        from hasteward_cnpg.restore.run import restore
 
         return restore(context, cluster, source, options)
 
@@ -363,7 +363,7 @@ class CnpgEngine(EngineSpec):
     @hookimpl
     def put_back(self, context: EngineContext, cluster: ClusterRef, run: str) -> PutBack:
         """Undo a restore: swap the kept databases back."""
-        from hasteward_cnpg.restore import undo_restore
+        from hasteward_cnpg.restore.run import undo_restore
 
         return undo_restore(context, cluster, run)
 
@@ -379,7 +379,7 @@ class CnpgEngine(EngineSpec):
         self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]
     ) -> Mapping[str, str]:
         """Report which of the `chosen` kept data is still being used."""
-        from hasteward_cnpg.restore import kept_in_use
+        from hasteward_cnpg.restore.run import kept_in_use
 
         return kept_in_use(context, cluster, chosen)
 

@@ -199,9 +199,9 @@ class GaleraEngine(EngineSpec):
         self, context: EngineContext, cluster: ClusterRef, report: TriageReport, targets: tuple[Target, ...]
     ) -> RepairPlan:
         """Plan the repair of each target: a restart, a reseed without an outage, or a bootstrap."""
-        from hasteward_galera.analyse import analyse
+        from hasteward_galera.analyse.analysis import analyse
         from hasteward_galera.evidence import Evidence
-        from hasteward_galera.plan import repair_plan
+        from hasteward_galera.plan.repair import repair_plan
 
         evidence = report.evidence_as(Evidence)
         return repair_plan(cluster, evidence, analyse(evidence), targets, context.run.id)
@@ -210,9 +210,9 @@ class GaleraEngine(EngineSpec):
     def plan_stop(self, context: EngineContext, cluster: ClusterRef, report: TriageReport) -> RepairPlan:
         """Plan to stop servers that wait for a Primary component, so that their files can be read."""
         from hasteward import RepairPlan
-        from hasteward_galera.analyse import analyse
+        from hasteward_galera.analyse.analysis import analyse
         from hasteward_galera.evidence import Evidence
-        from hasteward_galera.plan import stop_outage
+        from hasteward_galera.plan.bootstrap import stop_outage
 
         # `unrepaired` is set for a kind of cluster that this engine does not repair at all.
         if report.unrepaired:
@@ -223,7 +223,7 @@ class GaleraEngine(EngineSpec):
     @hookimpl
     def heal(self, context: EngineContext, cluster: ClusterRef, order: HealRequest) -> None:
         """Perform the steps of a repair, or undo them."""
-        from hasteward_galera.heal import heal
+        from hasteward_galera.heal.run import heal
 
         heal(context, cluster, order)
 
@@ -232,7 +232,7 @@ class GaleraEngine(EngineSpec):
         self, context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: DumpOptions
     ) -> DumpProof:
         """Dump the least loaded Synced member, schema by schema."""
-        from hasteward_galera.dump import dump
+        from hasteward_galera.dump.run import dump
 
         return dump(context, cluster, sink, options)
 
@@ -241,7 +241,7 @@ class GaleraEngine(EngineSpec):
         self, context: EngineContext, cluster: ClusterRef, source: RestoreSource, options: RestoreOptions
     ) -> RestoreOutcome:
         """Load a dump beside the live schemas, compare it on every member, then swap the schemas."""
-        from hasteward_galera.restore import restore
+        from hasteward_galera.restore.run import restore
 
         return restore(context, cluster, source, options)
 
@@ -320,7 +320,7 @@ class GaleraEngine(EngineSpec):
         self, context: EngineContext, cluster: ClusterRef, source: RestoreSource, sink: DumpSink
     ) -> DumpProof:
         """Recover a member's captured files in a scratch server, and dump it."""
-        from hasteward_galera.extract import extract
+        from hasteward_galera.extract.run import extract
 
         return extract(context, cluster, source, sink)
 

@@ -23,7 +23,7 @@ from hasteward import (
     Suggestion,
     Unproven,
 )
-from hasteward_vault.analyse import status_of
+from hasteward_vault.analyse.leadership import status_of
 from hasteward_vault.collect.pods import at_files
 from hasteward_vault.collect.scripts import script
 from hasteward_vault.collect.triage import collect

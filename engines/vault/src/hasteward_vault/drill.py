@@ -42,7 +42,7 @@ from hasteward_vault.collect.triage import read_set
 from hasteward_vault.facts import bolt
 from hasteward_vault.facts.entries import RaftInventory, encoded
 from hasteward_vault.facts.shell import PATIENT
-from hasteward_vault.restore import snapshot_stream
+from hasteward_vault.restore.run import snapshot_stream
 
 #: $1 is the server's folder. `up` waits until ``status`` exits with its argument: 0 unsealed, 2 sealed.
 _TOOLS = r"""

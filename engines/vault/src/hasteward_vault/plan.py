@@ -26,8 +26,8 @@ from hasteward import (
     kubectl,
     size,
 )
-from hasteward_vault.analyse import Analysis, status_of
-from hasteward_vault.analyse.leadership import is_capturable
+from hasteward_vault.analyse.analysis import Analysis
+from hasteward_vault.analyse.leadership import is_capturable, status_of
 from hasteward_vault.evidence import Evidence, MemberEvidence
 
 

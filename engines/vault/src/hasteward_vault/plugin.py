@@ -127,7 +127,7 @@ class VaultEngine(EngineSpec):
         from hasteward import Depth, FindingIds, explain_members
         from hasteward_vault.collect.token import require_secret_right
         from hasteward_vault.collect.triage import collect
-        from hasteward_vault.diagnose import report
+        from hasteward_vault.diagnose.report import report
 
         evidence = collect(context, cluster, deep=context.depth >= Depth.DEEP)
         require_secret_right(cluster, evidence)
@@ -141,7 +141,7 @@ class VaultEngine(EngineSpec):
         self, context: EngineContext, cluster: ClusterRef, report: TriageReport, targets: tuple[Target, ...]
     ) -> RepairPlan:
         """Plan to remove dead peers, restart members that do not follow, and reseed former peers."""
-        from hasteward_vault.analyse import analyse
+        from hasteward_vault.analyse.analysis import analyse
         from hasteward_vault.evidence import Evidence
         from hasteward_vault.plan import repair_plan
 
@@ -152,7 +152,7 @@ class VaultEngine(EngineSpec):
     @hookimpl
     def heal(self, context: EngineContext, cluster: ClusterRef, order: HealRequest) -> None:
         """Perform the steps of a repair."""
-        from hasteward_vault.heal import heal
+        from hasteward_vault.heal.run import heal
 
         heal(context, cluster, order)
 
@@ -186,7 +186,7 @@ class VaultEngine(EngineSpec):
         self, context: EngineContext, cluster: ClusterRef, source: RestoreSource, options: RestoreOptions
     ) -> RestoreOutcome:
         """Install a snapshot through the leader, after comparing its cluster with the live one."""
-        from hasteward_vault.restore import restore
+        from hasteward_vault.restore.run import restore
 
         return restore(context, cluster, source, options)
 

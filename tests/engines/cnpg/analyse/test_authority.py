@@ -17,7 +17,8 @@ from hasteward_cnpg.analyse.authority import (
     fork_to_compare,
     leader_of,
 )
-from hasteward_cnpg.evidence import Evidence, Lsn, MemberEvidence, Standby, Tally, Trouble
+from hasteward_cnpg.evidence.cluster import Evidence, MemberEvidence, Standby, Tally, Trouble
+from hasteward_cnpg.evidence.lsn import Lsn
 from hasteward_cnpg.facts.lineage import Order, Relation
 
 from tests.engines.cnpg.support.evidence_kit import UP

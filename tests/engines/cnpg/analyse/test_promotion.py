@@ -14,7 +14,8 @@ from hasteward_cnpg.analyse.promotion import (
     rewind_point,
     why_not_promotable,
 )
-from hasteward_cnpg.evidence import Lsn, MemberEvidence, Trouble
+from hasteward_cnpg.evidence.cluster import MemberEvidence, Trouble
+from hasteward_cnpg.evidence.lsn import Lsn
 
 from tests.engines.cnpg.support.wal_evidence import (
     DIFFERENT,

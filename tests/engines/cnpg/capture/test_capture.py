@@ -16,7 +16,7 @@ from hasteward.domain.errors import Refused, RunFailed, Unproven
 from hasteward.domain.snapshots.manifest import covers
 from hasteward.ports.context import DumpProof
 from hasteward.ports.kubernetes import PodRef
-from hasteward_cnpg.capture import capture_pgdata
+from hasteward_cnpg.capture.pgdata import capture_pgdata
 from hasteward_cnpg.collect.files import DataLocation
 from hasteward_cnpg.resources import pod_of
 

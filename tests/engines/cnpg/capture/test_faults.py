@@ -11,7 +11,7 @@ from hasteward.pipelines.backup.escrow import Escrow
 from hasteward.pipelines.snapshots.catalog import list_backups
 from hasteward.ports.kubernetes import PODS, PodRef
 from hasteward.testing import FakeKubernetes, Result, World, load_engine
-from hasteward_cnpg.capture import save_pgdata
+from hasteward_cnpg.capture.pgdata import save_pgdata
 from hasteward_cnpg.collect.files import DataLocation
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.resources import DATA_DIRECTORY

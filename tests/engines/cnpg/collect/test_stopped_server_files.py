@@ -12,9 +12,10 @@ from hasteward.domain.reading import Absent, Known, Unread, why_not
 from hasteward.ports.kubernetes import PodRef
 from hasteward_cnpg.collect.files import DataLocation, read_checksum, read_files, read_tally
 from hasteward_cnpg.collect.triage import collect
-from hasteward_cnpg.diagnose import report
-from hasteward_cnpg.evidence import UNREADABLE, Fork, Illegible, Lsn, Position
+from hasteward_cnpg.diagnose.report import report
+from hasteward_cnpg.evidence.cluster import UNREADABLE, Fork, Illegible, Position
 from hasteward_cnpg.evidence.directory import Inaccessible, Leftovers
+from hasteward_cnpg.evidence.lsn import Lsn
 from hasteward_cnpg.facts.files import (
     Presence,
     ReadRefused,

@@ -11,17 +11,10 @@ import pytest
 
 from hasteward.domain.reading import Known, Unread
 from hasteward.domain.report import Diagnosis, TriageReport
-from hasteward_cnpg.diagnose import report
-from hasteward_cnpg.evidence import (
-    ClusterFacts,
-    Evidence,
-    Lsn,
-    MemberEvidence,
-    ServerFacts,
-    Slot,
-    Trouble,
-)
+from hasteward_cnpg.diagnose.report import report
+from hasteward_cnpg.evidence.cluster import ClusterFacts, Evidence, MemberEvidence, ServerFacts, Slot, Trouble
 from hasteward_cnpg.evidence.directory import NeedsDeepTriage
+from hasteward_cnpg.evidence.lsn import Lsn
 from hasteward_cnpg.evidence.sessions import Connections, Synchronous
 from hasteward_cnpg.evidence.volumes import VolumeFacts
 from hasteward_cnpg.facts.capacity import parse_volume_facts

@@ -10,8 +10,9 @@ import pytest
 from hasteward.domain.reading import Forbidden, Known
 from hasteward.domain.report import Severity, TriageReport
 from hasteward.ports.kubernetes import PodRef
-from hasteward_cnpg.diagnose import report
-from hasteward_cnpg.evidence import Evidence, Lsn, MemberEvidence, Receiver, Slot
+from hasteward_cnpg.diagnose.report import report
+from hasteward_cnpg.evidence.cluster import Evidence, MemberEvidence, Receiver, Slot
+from hasteward_cnpg.evidence.lsn import Lsn
 from hasteward_cnpg.evidence.volumes import FailedWrite, VolumeFacts
 from hasteward_cnpg.evidence.wal import Archiver
 from hasteward_cnpg.facts.capacity import MIB

@@ -11,8 +11,8 @@ import pytest
 from hasteward.domain.reading import Absent, Known, Reading, Unread
 from hasteward.domain.report import Assessment, Authority, Health, Remediation, Severity, TriageReport
 from hasteward_cnpg.analyse.grace import has_advanced, members_in_transition, recovery_reason
-from hasteward_cnpg.diagnose import report
-from hasteward_cnpg.evidence import (
+from hasteward_cnpg.diagnose.report import report
+from hasteward_cnpg.evidence.cluster import (
     ClaimState,
     ClusterFacts,
     Comparison,
@@ -22,7 +22,6 @@ from hasteward_cnpg.evidence import (
     FileFacts,
     Fork,
     Incomplete,
-    Lsn,
     MemberEvidence,
     PodFacts,
     Position,
@@ -32,6 +31,7 @@ from hasteward_cnpg.evidence import (
     Trouble,
 )
 from hasteward_cnpg.evidence.directory import Inaccessible
+from hasteward_cnpg.evidence.lsn import Lsn
 from hasteward_cnpg.facts.objects import describe_seeding, parse_volumes, unschedulable_seeding_pod
 
 from tests.engines.cnpg.support.cnpg_kit import CLUSTER
@@ -316,7 +316,7 @@ def test_a_replica_that_replays_without_a_receiver_uses_an_archive() -> None:
 
 def test_lag_comes_from_the_primary_which_sees_both_positions_at_once() -> None:
     """WAL that the primary writes between our two queries must not count as lag."""
-    from hasteward_cnpg.evidence import Standby
+    from hasteward_cnpg.evidence.cluster import Standby
 
     row = Standby("pg-2", "streaming", "async", None, None, None, Lsn(0x7FFF_FFF0), 0)
     busy = replace(PRIMARY, current=Lsn(0x8000_0000), standbys=(row,))

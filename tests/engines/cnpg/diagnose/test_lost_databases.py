@@ -7,8 +7,8 @@ from dataclasses import replace
 import pytest
 
 from hasteward import Known
-from hasteward_cnpg.diagnose import report
-from hasteward_cnpg.evidence import Evidence
+from hasteward_cnpg.diagnose.report import report
+from hasteward_cnpg.evidence.cluster import Evidence
 
 from tests.engines.cnpg.diagnose.test_triage import STANDBY, evidence
 from tests.engines.cnpg.support.cnpg_kit import CLUSTER

@@ -7,9 +7,10 @@ from dataclasses import replace
 import pytest
 
 from hasteward import Health, Known, Remediation
-from hasteward_cnpg.analyse import analyse
+from hasteward_cnpg.analyse.analysis import analyse
 from hasteward_cnpg.analyse.operator import blocking_fences, rewound_at_start
-from hasteward_cnpg.evidence import Lsn, MemberEvidence, Trouble
+from hasteward_cnpg.evidence.cluster import MemberEvidence, Trouble
+from hasteward_cnpg.evidence.lsn import Lsn
 
 from tests.engines.cnpg.support.evidence_kit import UP
 from tests.engines.cnpg.support.wal_evidence import (

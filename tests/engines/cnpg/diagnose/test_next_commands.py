@@ -8,8 +8,8 @@ import pytest
 
 from hasteward import Depth, Known, RunFailed
 from hasteward.pipelines.repair.choices import candidate_requests
-from hasteward_cnpg.diagnose import report
-from hasteward_cnpg.evidence import DatabaseSize, Evidence
+from hasteward_cnpg.diagnose.report import report
+from hasteward_cnpg.evidence.cluster import DatabaseSize, Evidence
 from hasteward_sql.postgresql.names import OLD_PREFIX
 from hasteward_testing.kubernetes import Result
 

@@ -9,19 +9,19 @@ import pytest
 
 from hasteward.domain.reading import Known
 from hasteward.domain.report import Diagnosis, Remediation
-from hasteward_cnpg.analyse import analyse
-from hasteward_cnpg.diagnose import report
-from hasteward_cnpg.evidence import (
+from hasteward_cnpg.analyse.analysis import analyse
+from hasteward_cnpg.diagnose.report import report
+from hasteward_cnpg.evidence.cluster import (
     ClaimState,
     Comparison,
     Evidence,
-    Lsn,
     MemberEvidence,
     Receiver,
     ServerFacts,
     Tally,
     Trouble,
 )
+from hasteward_cnpg.evidence.lsn import Lsn
 from hasteward_cnpg.facts.logs import troubles
 
 from tests.engines.cnpg.support.cnpg_kit import CLUSTER

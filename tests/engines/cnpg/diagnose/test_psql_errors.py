@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from hasteward import Known
-from hasteward_cnpg.diagnose import report
-from hasteward_cnpg.evidence import ContainerState
+from hasteward_cnpg.diagnose.report import report
+from hasteward_cnpg.evidence.cluster import ContainerState
 from hasteward_commands.triage.request import triage_data
 from hasteward_commands.triage.state import state_and_reason
 

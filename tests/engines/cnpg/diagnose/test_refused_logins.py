@@ -9,7 +9,8 @@ import pytest
 
 from hasteward import Authority, Depth, Health, Refused, Remediation, testing
 from hasteward.ports.kubernetes import PODS, Json
-from hasteward_cnpg.evidence import Lsn, ServerFacts, Standby, Trouble
+from hasteward_cnpg.evidence.cluster import ServerFacts, Standby, Trouble
+from hasteward_cnpg.evidence.lsn import Lsn
 from hasteward_cnpg.evidence.sessions import Synchronous
 from hasteward_cnpg.facts.logs import login_troubles
 from hasteward_cnpg.facts.server import is_needed_for_commits

@@ -9,9 +9,9 @@ import pytest
 
 from hasteward.domain.reading import Absent, Known, Reading, Unread
 from hasteward.domain.report import Assessment, Authority, Remediation
-from hasteward_cnpg.analyse import LAG_BYTES, analyse
-from hasteward_cnpg.diagnose import report
-from hasteward_cnpg.evidence import (
+from hasteward_cnpg.analyse.analysis import LAG_BYTES, analyse
+from hasteward_cnpg.diagnose.report import report
+from hasteward_cnpg.evidence.cluster import (
     ClaimState,
     ClusterFacts,
     Comparison,
@@ -20,7 +20,6 @@ from hasteward_cnpg.evidence import (
     Evidence,
     FileFacts,
     Fork,
-    Lsn,
     MemberEvidence,
     Position,
     Receiver,
@@ -28,6 +27,7 @@ from hasteward_cnpg.evidence import (
     Tally,
     Trouble,
 )
+from hasteward_cnpg.evidence.lsn import Lsn
 from hasteward_cnpg.facts.logs import troubles
 from hasteward_cnpg.facts.names import ordinal_of, slot_name
 

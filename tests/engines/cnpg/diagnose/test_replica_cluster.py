@@ -10,8 +10,8 @@ import pytest
 
 from hasteward import Health, Remediation, Severity
 from hasteward_cnpg.analyse.grace import members_in_transition
-from hasteward_cnpg.diagnose import report
-from hasteward_cnpg.evidence import Receiver
+from hasteward_cnpg.diagnose.report import report
+from hasteward_cnpg.evidence.cluster import Receiver
 from hasteward_cnpg.plugin import plugin
 from hasteward_lab.lab import Lab
 from hasteward_testing.clock import VirtualClock

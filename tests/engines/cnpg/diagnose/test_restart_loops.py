@@ -9,21 +9,21 @@ import pytest
 
 from hasteward.domain.reading import Known, Unread
 from hasteward.domain.report import Remediation
-from hasteward_cnpg.analyse import analyse
-from hasteward_cnpg.diagnose import report
-from hasteward_cnpg.evidence import (
+from hasteward_cnpg.analyse.analysis import analyse
+from hasteward_cnpg.diagnose.report import report
+from hasteward_cnpg.evidence.cluster import (
     ClaimState,
     Comparison,
     ControlFacts,
     Evidence,
     FileFacts,
-    Lsn,
     MemberEvidence,
     PodFacts,
     Position,
     Tally,
     Trouble,
 )
+from hasteward_cnpg.evidence.lsn import Lsn
 from hasteward_cnpg.facts.objects import parse_pod
 
 from tests.engines.cnpg.support.cnpg_kit import CLUSTER

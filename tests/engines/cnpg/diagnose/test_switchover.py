@@ -10,8 +10,8 @@ import pytest
 
 from hasteward.domain.reading import Known, Unread
 from hasteward.domain.report import Authority
-from hasteward_cnpg.diagnose import report
-from hasteward_cnpg.evidence import Evidence, MemberEvidence
+from hasteward_cnpg.diagnose.report import report
+from hasteward_cnpg.evidence.cluster import Evidence, MemberEvidence
 from hasteward_cnpg.facts.objects import parse_cluster
 from hasteward_cnpg.plugin import plugin
 from hasteward_testing.clock import VirtualClock

@@ -13,19 +13,19 @@ from hasteward.domain.errors import InvalidInput
 from hasteward.domain.reading import Absent, Forbidden, Known, Reading, Unread
 from hasteward.domain.report import Authority, Health, TriageReport
 from hasteward.ports.kubernetes import ApiUnavailable, PodRef, StreamStalled
-from hasteward_cnpg.analyse import LAG_BYTES, analyse
-from hasteward_cnpg.diagnose import report
-from hasteward_cnpg.evidence import (
+from hasteward_cnpg.analyse.analysis import LAG_BYTES, analyse
+from hasteward_cnpg.diagnose.report import report
+from hasteward_cnpg.evidence.cluster import (
     ClusterFacts,
     ContainerState,
     Evidence,
     Fork,
-    Lsn,
     MemberEvidence,
     PodFacts,
     Receiver,
     ServerFacts,
 )
+from hasteward_cnpg.evidence.lsn import Lsn
 from hasteward_cnpg.plugin import plugin
 
 from tests.engines.cnpg.support.cnpg_kit import CLUSTER, LocalKubernetes, Server, context_for, objects_for

@@ -11,7 +11,7 @@ from typing import Any
 from hasteward.pipelines.backup.escrow import Escrow
 from hasteward.ports.kubernetes import PODS, PodRef
 from hasteward.testing import FakeRepository, Program, Result, World
-from hasteward_cnpg.capture import save_pgdata
+from hasteward_cnpg.capture.pgdata import save_pgdata
 from hasteward_cnpg.collect.files import DataLocation
 from hasteward_cnpg.extract import POSITION_SQL, START
 from hasteward_cnpg.plugin import plugin

@@ -21,7 +21,7 @@ import pytest
 from hasteward.domain.errors import InvalidInput, Refused, RunFailed, Unproven
 from hasteward.ports.context import EngineContext, RestoreOptions
 from hasteward.ports.kubernetes import ApiNotFound, Json, PodRef, Resource
-from hasteward_cnpg.capture import capture_pgdata
+from hasteward_cnpg.capture.pgdata import capture_pgdata
 from hasteward_cnpg.collect.files import DataLocation
 from hasteward_cnpg.extract import extract
 from hasteward_cnpg.facts.scratch import parse_capture, settings

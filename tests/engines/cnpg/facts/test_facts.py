@@ -10,7 +10,8 @@ from hypothesis import strategies as st
 
 from hasteward.domain.capability import Capability
 from hasteward.testing import load_engine
-from hasteward_cnpg.evidence import ContainerState, Lsn
+from hasteward_cnpg.evidence.cluster import ContainerState
+from hasteward_cnpg.evidence.lsn import Lsn
 from hasteward_cnpg.facts.capacity import MIB, parse_df, parse_memory, producer_limit, rounded_size
 from hasteward_cnpg.facts.names import claim_of_tablespace, next_member
 from hasteward_cnpg.facts.objects import helper_facts, parse_cluster, parse_fences, parse_pod, parse_volumes

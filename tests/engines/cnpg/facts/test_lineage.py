@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from hasteward_cnpg.evidence import Fork, Lsn, Position
+from hasteward_cnpg.evidence.cluster import Fork, Position
+from hasteward_cnpg.evidence.lsn import Lsn
 from hasteward_cnpg.facts.lineage import Order, Stretch, compare, parse_history, path, rewinds, stretches_past
 
 

@@ -20,9 +20,10 @@ from hasteward.domain.report import Remediation
 from hasteward.pipelines.repair.rollback import undo
 from hasteward.ports.context import Depth
 from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PodRef
-from hasteward_cnpg.diagnose import report
-from hasteward_cnpg.evidence import Evidence, Lsn, Slot, Trouble
+from hasteward_cnpg.diagnose.report import report
+from hasteward_cnpg.evidence.cluster import Evidence, Slot, Trouble
 from hasteward_cnpg.evidence.directory import NeedsDeepTriage
+from hasteward_cnpg.evidence.lsn import Lsn
 from hasteward_cnpg.evidence.volumes import VolumeFacts
 from hasteward_cnpg.facts.relocation import FREE_BLOCKS
 from hasteward_cnpg.plugin import plugin

@@ -17,7 +17,7 @@ from hasteward.domain.report import Remediation
 from hasteward.ports.context import Depth
 from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PODS, ApiUnavailable, Json, PodRef, Resource
 from hasteward.testing import FakeKubernetes
-from hasteward_cnpg.evidence import Evidence
+from hasteward_cnpg.evidence.cluster import Evidence
 from hasteward_cnpg.facts.shell import END_MANAGER
 from hasteward_cnpg.plugin import plugin
 from hasteward_testing.kubernetes import Result

@@ -14,7 +14,7 @@ from hasteward import PODS, Depth, Json, Known, PodRef, Refused, RunFailed, test
 from hasteward.domain.repair import RepairRequest
 from hasteward_cnpg.analyse.operator import why_holds_up_pods
 from hasteward_cnpg.collect.server import STATUS_SQL
-from hasteward_cnpg.evidence import Evidence
+from hasteward_cnpg.evidence.cluster import Evidence
 from hasteward_cnpg.facts.reported_state import CALL_PROBES, status_changes
 from hasteward_cnpg.resources import CLUSTERS, FENCED_INSTANCES, RECONCILIATION
 from hasteward_testing.kubernetes import Result

@@ -22,7 +22,8 @@ from hasteward.pipelines.repair.journal_finding import with_unfinished_repair
 from hasteward.plugins import Engine
 from hasteward.testing import HEALTHY
 from hasteward_cnpg.analyse.promotion import highest_timeline
-from hasteward_cnpg.evidence import Evidence, Lsn, MemberEvidence
+from hasteward_cnpg.evidence.cluster import Evidence, MemberEvidence
+from hasteward_cnpg.evidence.lsn import Lsn
 from hasteward_testing.conformance.heal import HealConformance
 from hasteward_testing.faults import FailNth, Killed, KillNth
 from hasteward_testing.reporter import Approval

@@ -21,11 +21,11 @@ from hasteward.pipelines.repair.gates import decide
 from hasteward.pipelines.repair.run import RepairResult
 from hasteward.ports.context import Depth
 from hasteward.ports.kubernetes import PODS, PodRef
-from hasteward_cnpg.analyse import analyse
+from hasteward_cnpg.analyse.analysis import analyse
 from hasteward_cnpg.analyse.remedy import is_lost
 from hasteward_cnpg.collect import files as reading
-from hasteward_cnpg.diagnose import report
-from hasteward_cnpg.evidence import ClaimState, Evidence, Trouble
+from hasteward_cnpg.diagnose.report import report
+from hasteward_cnpg.evidence.cluster import ClaimState, Evidence, Trouble
 from hasteward_cnpg.facts import shell
 from hasteward_cnpg.facts.files import Presence, parse_inspection
 from hasteward_cnpg.facts.logs import troubles

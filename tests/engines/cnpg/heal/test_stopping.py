@@ -24,16 +24,16 @@ from hasteward.pipelines.repair.run import repair
 from hasteward.ports.context import Depth
 from hasteward.ports.kubernetes import CONFIG_MAPS, LEASES
 from hasteward_cnpg.analyse.members import readable_when_stopped
-from hasteward_cnpg.diagnose import report
-from hasteward_cnpg.evidence import (
+from hasteward_cnpg.diagnose.report import report
+from hasteward_cnpg.evidence.cluster import (
     ClaimState,
     ClusterFacts,
     ContainerState,
     Evidence,
-    Lsn,
     MemberEvidence,
     Trouble,
 )
+from hasteward_cnpg.evidence.lsn import Lsn
 from hasteward_cnpg.plugin import plugin
 from hasteward_testing.faults import FailNth, Killed, KillNth
 

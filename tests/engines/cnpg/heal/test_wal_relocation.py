@@ -18,7 +18,7 @@ from hasteward.domain.reading import Known
 from hasteward.ports.kubernetes import PodRef
 from hasteward_cnpg.collect.deep_triage import read_wal
 from hasteward_cnpg.collect.files import DataLocation, read_files
-from hasteward_cnpg.evidence import Lsn
+from hasteward_cnpg.evidence.lsn import Lsn
 from hasteward_cnpg.facts.relocation import MOVE_BACK, MOVE_OUT, RECOVER, REMOVE_OLDER
 
 from tests.engines.cnpg.support.cnpg_kit import AS_USER, PATH, LocalKubernetes, Server, context_for

@@ -13,7 +13,7 @@ from worst_moment import Point, play, points, sweep
 from hasteward import Depth, Held, Known, Refused, RepairRequest, Unread
 from hasteward.pipelines.repair.rollback import undo
 from hasteward_cnpg.analyse.rewinds import endangered_by_rewind
-from hasteward_cnpg.evidence import Evidence
+from hasteward_cnpg.evidence.cluster import Evidence
 from hasteward_cnpg.resources import FENCED_INSTANCES, HELD_BY, RECONCILIATION
 from hasteward_testing.faults import Killed
 from hasteward_testing.kubernetes import Result

@@ -26,12 +26,12 @@ from hasteward.domain.repair import CAPTURE, RepairPlan, RepairRequest, Target, 
 from hasteward.domain.report import Authority, Remediation
 from hasteward.pipelines.repair.decision import GateRefusal, GateRule
 from hasteward.pipelines.repair.gates import decide
-from hasteward_cnpg.analyse import analyse
+from hasteward_cnpg.analyse.analysis import analyse
 from hasteward_cnpg.analyse.authority import AuthorityDecision, Standing, decide_authority
 from hasteward_cnpg.analyse.promotion import why_not_promotable
 from hasteward_cnpg.analyse.remedy import is_lost, may_be_overwritten
-from hasteward_cnpg.diagnose import report
-from hasteward_cnpg.evidence import Evidence, Illegible, failed
+from hasteward_cnpg.diagnose.report import report
+from hasteward_cnpg.evidence.cluster import Evidence, Illegible, failed
 from hasteward_cnpg.facts.lineage import compare
 from hasteward_cnpg.facts.objects import HelperFacts
 from hasteward_cnpg.facts.repair_inputs import FreeSpace, MemberInputs, RepairInputs

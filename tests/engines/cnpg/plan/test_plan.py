@@ -9,12 +9,12 @@ from typing import Any
 import pytest
 
 from hasteward import ClusterRef, Known, Plan, Refused, Remediation, RepairPlan, Reversal, Step, Target
-from hasteward_cnpg.evidence import ClaimState, Evidence, MemberEvidence, Trouble
+from hasteward_cnpg.evidence.cluster import ClaimState, Evidence, MemberEvidence, Trouble
 from hasteward_cnpg.evidence.wal import WalFacts
 from hasteward_cnpg.facts.objects import HelperFacts
 from hasteward_cnpg.facts.repair_inputs import FreeSpace, MemberInputs, RepairInputs
 from hasteward_cnpg.facts.timeline import NextTimeline
-from hasteward_cnpg.plan import dump_plan
+from hasteward_cnpg.plan.dump import dump_plan
 from hasteward_cnpg.plan.promote import promotion_plan
 from hasteward_cnpg.plan.repair import repair_plan, stop_plan
 

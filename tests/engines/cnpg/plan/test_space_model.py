@@ -15,16 +15,16 @@ import sweeps
 from hasteward.domain.reading import Known, Reading, Unread
 from hasteward_cnpg.analyse.authority import Standing
 from hasteward_cnpg.analyse.space import Relief, blocking_replicas, find_relief
-from hasteward_cnpg.evidence import (
+from hasteward_cnpg.evidence.cluster import (
     ControlFacts,
     Evidence,
     FileFacts,
-    Lsn,
     MemberEvidence,
     Position,
     Slot,
     Trouble,
 )
+from hasteward_cnpg.evidence.lsn import Lsn
 from hasteward_cnpg.evidence.wal import WalFacts, WalSlot
 
 from tests.engines.cnpg.support.evidence_kit import UP, cluster_of, primary_at

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from hasteward_cnpg.evidence import ClusterFacts, ContainerState, Fork, Lsn, PodFacts, ServerFacts
+from hasteward_cnpg.evidence.cluster import ClusterFacts, ContainerState, Fork, PodFacts, ServerFacts
+from hasteward_cnpg.evidence.lsn import Lsn
 
 UP = PodFacts(
     "Running", terminating=False, container=ContainerState.RUNNING, reason="", ready=True, restarts=0

@@ -16,10 +16,10 @@ from hasteward import DumpOptions, DumpProof, DumpSink, EngineContext, SectionWr
 from hasteward.domain.cluster import ClusterRef
 from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PODS, Json, PodRef
 from hasteward.streams.proof import Algorithm
-from hasteward_cnpg import capture as capturing
+from hasteward_cnpg.capture import pgdata as capturing
 from hasteward_cnpg.collect import files as reading
 from hasteward_cnpg.collect import server as asking
-from hasteward_cnpg.evidence import Lsn
+from hasteward_cnpg.evidence.lsn import Lsn
 from hasteward_cnpg.facts import shell
 from hasteward_cnpg.facts.files import segment_name
 from hasteward_cnpg.facts.names import slot_name

@@ -17,7 +17,7 @@ from hasteward.domain.reading import Absent, Known, Reading, Unread
 from hasteward.domain.repair import RepairRequest
 from hasteward.domain.report import Authority
 from hasteward_cnpg.analyse.authority import fork_to_compare, leader_of
-from hasteward_cnpg.evidence import (
+from hasteward_cnpg.evidence.cluster import (
     ClaimState,
     ClusterFacts,
     Comparison,
@@ -27,7 +27,6 @@ from hasteward_cnpg.evidence import (
     FileFacts,
     Fork,
     Illegible,
-    Lsn,
     MemberEvidence,
     PodFacts,
     Position,
@@ -37,6 +36,7 @@ from hasteward_cnpg.evidence import (
     Tally,
     Trouble,
 )
+from hasteward_cnpg.evidence.lsn import Lsn
 from hasteward_cnpg.facts.names import slot_name
 
 NAMES = ("pg-1", "pg-2", "pg-3")

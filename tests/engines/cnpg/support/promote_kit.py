@@ -13,7 +13,7 @@ from typing import Any
 
 from hasteward import testing
 from hasteward.ports.kubernetes import PODS, Json, PodRef
-from hasteward_cnpg.evidence import Lsn
+from hasteward_cnpg.evidence.lsn import Lsn
 from hasteward_cnpg.facts import shell, timeline
 from hasteward_cnpg.facts.objects import parse_fences
 from hasteward_cnpg.resources import CLUSTERS, FENCED_INSTANCES

@@ -6,7 +6,8 @@ from dataclasses import replace
 from typing import Any
 
 from hasteward import Known
-from hasteward_cnpg.evidence import Evidence, Lsn, MemberEvidence, Receiver, ServerFacts
+from hasteward_cnpg.evidence.cluster import Evidence, MemberEvidence, Receiver, ServerFacts
+from hasteward_cnpg.evidence.lsn import Lsn
 from hasteward_cnpg.facts.objects import parse_cluster
 
 from tests.engines.cnpg.support.cnpg_kit import objects_for

@@ -10,7 +10,7 @@ from hasteward.ports.kubernetes import PodRef
 from hasteward_cnpg.capture.wal import TAR
 from hasteward_cnpg.collect import capacity
 from hasteward_cnpg.collect.deep_triage import WAL
-from hasteward_cnpg.evidence import Lsn
+from hasteward_cnpg.evidence.lsn import Lsn
 from hasteward_cnpg.facts.relocation import FREE_BLOCKS, MARK_SAVED, MOVE_BACK, MOVE_OUT, NO_ROOM, RECOVER
 from hasteward_cnpg.resources import CLUSTERS
 from hasteward_testing.kubernetes import FakeKubernetes, Result

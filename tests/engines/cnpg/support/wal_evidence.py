@@ -6,19 +6,19 @@ from dataclasses import replace
 from typing import Any
 
 from hasteward import Absent, Known, Reading, Unread
-from hasteward_cnpg.evidence import (
+from hasteward_cnpg.evidence.cluster import (
     Comparison,
     ControlFacts,
     Evidence,
     FileFacts,
     Fork,
     Illegible,
-    Lsn,
     MemberEvidence,
     Position,
     Receiver,
     Tally,
 )
+from hasteward_cnpg.evidence.lsn import Lsn
 
 from tests.engines.cnpg.support.evidence_kit import UP, cluster_of, primary_at
 

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from hasteward import Known
-from hasteward_galera.analyse import analyse
+from hasteward_galera.analyse.analysis import analyse
 from hasteward_galera.analyse.authority import decide_authority
 from hasteward_galera.analyse.bootstrap import BootstrapChoice
 from hasteward_galera.analyse.outage import Outage, Recovery, RecoveryStatus, outage_of, threat

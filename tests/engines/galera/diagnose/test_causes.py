@@ -16,13 +16,13 @@ from hasteward import (
     Refused,
     RestoreOptions,
 )
-from hasteward_galera.analyse import analyse
-from hasteward_galera.dump import dump
+from hasteward_galera.analyse.analysis import analyse
 from hasteward_galera.dump.member_choice import choose_member
+from hasteward_galera.dump.run import dump
 from hasteward_galera.evidence import Evidence
 from hasteward_galera.plugin import plugin
-from hasteward_galera.restore import restore
 from hasteward_galera.restore.preconditions import find_target
+from hasteward_galera.restore.run import restore
 from hasteward_galera.restore.undo import find_writer
 
 from tests.engines.galera.support.galera_kit import CLUSTER, Stage, found, ids

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hasteward import Unread
-from hasteward_galera.analyse import analyse
+from hasteward_galera.analyse.analysis import analyse
 
 from tests.engines.galera.support.galera_evidence import member, pod, seen, serving
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from hasteward import Authority
-from hasteward_galera.diagnose import report
+from hasteward_galera.diagnose.report import report
 
 from tests.engines.galera.support.galera_evidence import empty, seen
 from tests.engines.galera.support.galera_kit import CLUSTER, Stage, U, found, grastate, ids

@@ -5,9 +5,11 @@ from __future__ import annotations
 import pytest
 
 from hasteward import Act, Branch, Refused, Remediation, Target
-from hasteward_galera.analyse import OperatorWork, analyse, work_of
+from hasteward_galera.analyse.analysis import analyse
+from hasteward_galera.analyse.operator_activity import OperatorWork, work_of
 from hasteward_galera.evidence import Condition, Evidence, MemberEvidence, View
-from hasteward_galera.plan import StepKind, repair_plan
+from hasteward_galera.plan.kinds import StepKind
+from hasteward_galera.plan.repair import repair_plan
 
 from tests.engines.galera.support.galera_evidence import (
     files,

@@ -8,10 +8,12 @@ from typing import Any
 import pytest
 
 from hasteward import Known, Refused, Remediation, Target, Unread
-from hasteward_galera.analyse import analyse, cause_of, fits, is_full
+from hasteward_galera.analyse.analysis import analyse
+from hasteward_galera.analyse.members import cause_of
+from hasteward_galera.analyse.space import fits, is_full
 from hasteward_galera.diagnose.hard_stop import hard_stop_advice
 from hasteward_galera.evidence import ClaimFacts, Evidence, MemberEvidence, NeedsHelper
-from hasteward_galera.plan import repair_plan
+from hasteward_galera.plan.repair import repair_plan
 
 from tests.engines.galera.support.galera_evidence import FAILED, NOTHING, member, pod, seen, serving, stopped
 from tests.engines.galera.support.galera_kit import CLUSTER

@@ -9,9 +9,9 @@ import pytest
 
 from hasteward.domain.errors import Refused
 from hasteward.domain.report import Authority, Remediation, TriageReport
-from hasteward_galera.analyse import analyse
+from hasteward_galera.analyse.analysis import analyse
 from hasteward_galera.evidence import NeedsStop
-from hasteward_galera.plan import stop_outage
+from hasteward_galera.plan.bootstrap import stop_outage
 from hasteward_galera.plan.kinds import StepKind
 
 from tests.engines.galera.support.galera_evidence import member, seen

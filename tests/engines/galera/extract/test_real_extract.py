@@ -20,7 +20,7 @@ from hasteward.pipelines.backup.escrow import Escrow
 from hasteward.pipelines.extract.run import extract
 from hasteward.pipelines.snapshots.dump_choice import choose_dump
 from hasteward.testing import load_engine
-from hasteward_galera.capture import StoppedMember, save_datadir
+from hasteward_galera.capture.datadir import StoppedMember, save_datadir
 from hasteward_galera.plugin import plugin
 from hasteward_galera.resources import DATA, pod_of
 from hasteward_testing.kubernetes import FakeKubernetes, Result

@@ -17,10 +17,11 @@ from hasteward.pipelines.repair.decision import GateRefusal
 from hasteward.pipelines.repair.feasibility import with_feasible_choices
 from hasteward.pipelines.repair.gates import decide
 from hasteward.ports.context import Depth, EngineContext
-from hasteward_galera.analyse import analyse, is_full
-from hasteward_galera.diagnose import report
+from hasteward_galera.analyse.analysis import analyse
+from hasteward_galera.analyse.space import is_full
+from hasteward_galera.diagnose.report import report
 from hasteward_galera.evidence import Condition, Evidence, MemberEvidence
-from hasteward_galera.plan import repair_plan
+from hasteward_galera.plan.repair import repair_plan
 
 from tests.engines.galera.plan.test_hidden_truth import Seen, check
 from tests.engines.galera.support.galera_kit import CLUSTER, ENGINE, Stage

@@ -19,17 +19,13 @@ from hasteward.domain.repair import RepairPlan, RepairRequest, Treatment
 from hasteward.domain.report import Authority, Remediation
 from hasteward.pipelines.repair.decision import RepairDecision
 from hasteward.pipelines.repair.gates import decide
-from hasteward_galera.analyse import (
-    Analysis,
-    BootstrapChoice,
-    Standing,
-    analyse,
-    choose_bootstrap_member,
-    joining_positions,
-)
-from hasteward_galera.diagnose import report
+from hasteward_galera.analyse.analysis import Analysis, analyse
+from hasteward_galera.analyse.bootstrap import BootstrapChoice, choose_bootstrap_member, joining_positions
+from hasteward_galera.analyse.standing import Standing
+from hasteward_galera.diagnose.report import report
 from hasteward_galera.evidence import Evidence
-from hasteward_galera.plan import StepKind, repair_plan
+from hasteward_galera.plan.kinds import StepKind
+from hasteward_galera.plan.repair import repair_plan
 
 from tests.engines.galera.support.galera_kit import CLUSTER
 from tests.engines.galera.support.galera_model import (

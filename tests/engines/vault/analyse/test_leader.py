@@ -8,7 +8,8 @@ from typing import Any
 import pytest
 
 from hasteward import Absent, Authority, Health, Known, Remediation
-from hasteward_vault.analyse import Question, Quorum, Uncertainty, analyse
+from hasteward_vault.analyse.analysis import analyse
+from hasteward_vault.analyse.leadership import Question, Quorum, Uncertainty
 from hasteward_vault.evidence import AutopilotPeer, Evidence, MemberEvidence, Peer, RaftLog
 
 from tests.engines.vault.support.vault_evidence import FAILED, claimant, member, peer, pod, seen, server

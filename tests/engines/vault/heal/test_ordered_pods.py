@@ -14,7 +14,7 @@ from hasteward.pipelines.repair.rollback import undo
 from hasteward.ports.kubernetes import CONFIG_MAPS, LEASES, PODS
 from hasteward_testing.kubernetes import Result
 from hasteward_testing.repository import FakeRepository
-from hasteward_vault.analyse import analyse
+from hasteward_vault.analyse.analysis import analyse
 from hasteward_vault.diagnose.starts import start_remedy
 from hasteward_vault.plugin import plugin
 

@@ -13,7 +13,7 @@ import pytest
 from fast_operator import FastOperator, alerts, promtool
 
 from hasteward import ClusterRef, EngineContext, TriageReport, hookimpl
-from hasteward_cnpg.diagnose import report
+from hasteward_cnpg.diagnose.report import report
 from hasteward_monitoring.scheduling.tasks import TaskKind
 from hasteward_testing.entry import FakeEntryPoint
 from hasteward_testing.toy.engine import ToyEngine

@@ -12,18 +12,18 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from hasteward import Absent, Authority, Branch, Known, Unread
-from hasteward_cnpg.evidence import (
+from hasteward_cnpg.evidence.cluster import (
     ClusterFacts,
     Comparison,
     Evidence,
     Illegible,
-    Lsn,
     MemberEvidence,
     Position,
     Tally,
     Trouble,
     failed,
 )
+from hasteward_cnpg.evidence.lsn import Lsn
 from hasteward_cnpg.facts.capacity import counted, rounded_size
 from hasteward_cnpg.facts.lineage import Relation, compare
 from hasteward_cnpg.facts.psql_errors import short_cause

@@ -12,7 +12,7 @@ import re
 
 from hasteward import Absent, Known
 from hasteward_cnpg.analyse.authority import cluster_of, follows, reference_of
-from hasteward_cnpg.evidence import (
+from hasteward_cnpg.evidence.cluster import (
     ClusterFacts,
     Evidence,
     Incomplete,

@@ -25,7 +25,7 @@ from hasteward_cnpg.analyse.grace import is_source_disconnected, recovery_reason
 from hasteward_cnpg.analyse.promotion import better_candidate
 from hasteward_cnpg.analyse.remedy import PATIENCE_SECONDS, Remedy, is_lost
 from hasteward_cnpg.analyse.remedy import remediation as remedy
-from hasteward_cnpg.evidence import (
+from hasteward_cnpg.evidence.cluster import (
     ClaimState,
     ContainerState,
     Evidence,

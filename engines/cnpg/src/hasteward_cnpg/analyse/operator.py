@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from hasteward import Absent, Known
 from hasteward_cnpg.analyse.authority import CONTAINED, Standing, cluster_of
 from hasteward_cnpg.analyse.grace import SETTLE_SECONDS
-from hasteward_cnpg.evidence import Evidence, MemberEvidence
+from hasteward_cnpg.evidence.cluster import Evidence, MemberEvidence
 
 #: how an instance manager ends if no WAL segment fits on its volume
 _NO_SPACE = 4

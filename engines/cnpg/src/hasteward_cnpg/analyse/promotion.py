@@ -6,7 +6,8 @@ from collections.abc import Collection
 
 from hasteward import Authority, Known, Unread
 from hasteward_cnpg.analyse.authority import CONTAINED, AuthorityDecision, follows, reference_of
-from hasteward_cnpg.evidence import Evidence, Lsn, MemberEvidence, Trouble
+from hasteward_cnpg.evidence.cluster import Evidence, MemberEvidence, Trouble
+from hasteward_cnpg.evidence.lsn import Lsn
 from hasteward_cnpg.facts.lineage import compare
 
 #: with these, no server can recover a member's files

@@ -12,7 +12,7 @@ from hasteward import Absent, Health, Known, Reading, Remediation, Unread
 from hasteward_cnpg.analyse.authority import CONTAINED, Standing
 from hasteward_cnpg.analyse.grace import SETTLE_SECONDS, cannot_start, is_source_disconnected, recovery_reason
 from hasteward_cnpg.analyse.promotion import UNRECOVERABLE_DAMAGE
-from hasteward_cnpg.evidence import (
+from hasteward_cnpg.evidence.cluster import (
     ClaimState,
     ClusterFacts,
     ContainerState,

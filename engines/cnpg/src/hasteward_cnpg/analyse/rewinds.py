@@ -6,7 +6,7 @@ from collections.abc import Collection
 
 from hasteward import Known
 from hasteward_cnpg.analyse.authority import CONTAINED, cluster_of, decide_authority
-from hasteward_cnpg.evidence import Evidence, MemberEvidence
+from hasteward_cnpg.evidence.cluster import Evidence, MemberEvidence
 
 
 def endangered_by_rewind(

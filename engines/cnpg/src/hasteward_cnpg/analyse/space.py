@@ -16,7 +16,8 @@ from string import digits
 from hasteward import Assessment, Known, Remediation
 from hasteward_cnpg.analyse.authority import Standing, cluster_of
 from hasteward_cnpg.analyse.remedy import describe_full_volume
-from hasteward_cnpg.evidence import Evidence, Lsn, MemberEvidence, Trouble, failed
+from hasteward_cnpg.evidence.cluster import Evidence, MemberEvidence, Trouble, failed
+from hasteward_cnpg.evidence.lsn import Lsn
 from hasteward_cnpg.evidence.wal import WalFacts, WalSlot
 from hasteward_cnpg.facts.capacity import MIB, rounded_size
 from hasteward_cnpg.facts.files import segment_number

@@ -22,11 +22,11 @@ from hasteward import (
     Step,
     helper_pod,
 )
-from hasteward_cnpg.capture import save_pgdata
+from hasteward_cnpg.capture.pgdata import save_pgdata
 from hasteward_cnpg.collect.clusters import data_claims, member_pods
 from hasteward_cnpg.collect.files import DataLocation
 from hasteward_cnpg.collect.triage import cluster_body
-from hasteward_cnpg.evidence import ContainerState
+from hasteward_cnpg.evidence.cluster import ContainerState
 from hasteward_cnpg.facts.names import claim_of_tablespace
 from hasteward_cnpg.facts.objects import helper_facts, mapping, parse_pod, parse_volumes
 from hasteward_cnpg.resources import (

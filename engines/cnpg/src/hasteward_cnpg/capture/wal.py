@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from hasteward import Algorithm, Captures, DumpProof, DumpSink, EngineContext, PodRef, SectionWriter
-from hasteward_cnpg.capture import END_MARKER
+from hasteward_cnpg.capture.pgdata import END_MARKER
 
 #: the file of the snapshot, and its format: a tar of WAL segments and timeline histories
 WAL_FILE: Final = "wal.tar"

@@ -15,7 +15,7 @@ from hasteward import (
     capture_each,
 )
 from hasteward_cnpg.collect.clusters import data_claims
-from hasteward_cnpg.evidence import Evidence, MemberEvidence
+from hasteward_cnpg.evidence.cluster import Evidence, MemberEvidence
 from hasteward_cnpg.evidence.volumes import VolumeFacts
 from hasteward_cnpg.facts.capacity import nearly_full, parse_volume_facts
 from hasteward_cnpg.facts.names import claim_of

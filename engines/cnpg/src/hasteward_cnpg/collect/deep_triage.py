@@ -35,7 +35,7 @@ from hasteward_cnpg.collect.clusters import data_claims
 from hasteward_cnpg.collect.files import DataLocation, read_checksum, read_files, read_tally, script_output
 from hasteward_cnpg.collect.logs import log_lines
 from hasteward_cnpg.collect.server import read_server
-from hasteward_cnpg.evidence import (
+from hasteward_cnpg.evidence.cluster import (
     UNREADABLE,
     BrokenControlFile,
     ClaimState,

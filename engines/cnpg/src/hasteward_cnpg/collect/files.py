@@ -21,16 +21,16 @@ from hasteward import (
     Unread,
     capture,
 )
-from hasteward_cnpg.evidence import (
+from hasteward_cnpg.evidence.cluster import (
     BrokenControlFile,
     FileFacts,
     Illegible,
     Incomplete,
-    Lsn,
     Position,
     Tally,
 )
 from hasteward_cnpg.evidence.directory import Inaccessible, InUse, Leftovers
+from hasteward_cnpg.evidence.lsn import Lsn
 from hasteward_cnpg.facts.files import (
     DirectoryInspection,
     NoControlData,

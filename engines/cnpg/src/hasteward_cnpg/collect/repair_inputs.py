@@ -21,7 +21,7 @@ from hasteward import (
     short,
 )
 from hasteward_cnpg.collect.clusters import data_claims, member_pods
-from hasteward_cnpg.evidence import Evidence, MemberEvidence
+from hasteward_cnpg.evidence.cluster import Evidence, MemberEvidence
 from hasteward_cnpg.facts.objects import HelperFacts, helper_facts, name_of, parse_pod, uid_of
 from hasteward_cnpg.facts.repair_inputs import (
     FreeSpace,

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from hasteward import PODS, ClusterRef, EngineContext, Json, Known, PodRef, attempt, short
 from hasteward_cnpg.collect.logs import container_log
-from hasteward_cnpg.evidence import MemberEvidence
+from hasteward_cnpg.evidence.cluster import MemberEvidence
 from hasteward_cnpg.facts.logs import last_error
 from hasteward_cnpg.facts.objects import (
     describe_seeding,

@@ -18,7 +18,7 @@ from __future__ import annotations
 
 from hasteward import EngineContext, PodRef
 from hasteward_cnpg.collect.login import login_of
-from hasteward_cnpg.evidence import ServerFacts
+from hasteward_cnpg.evidence.cluster import ServerFacts
 from hasteward_cnpg.facts.server import parse_server
 from hasteward_sql.postgresql import KEPT_OF_D, Query, json_query, one_line
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hasteward import ClusterRef, EngineContext, Known, RunFailed, capture
 from hasteward_cnpg.analyse.promotion import highest_timeline
 from hasteward_cnpg.collect.login import login_of
-from hasteward_cnpg.evidence import Evidence
+from hasteward_cnpg.evidence.cluster import Evidence
 from hasteward_cnpg.facts.timeline import PROBE, NextTimeline
 from hasteward_cnpg.resources import pod_of
 from hasteward_sql.postgresql import one_line, query

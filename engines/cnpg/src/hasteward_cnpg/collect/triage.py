@@ -33,7 +33,7 @@ from hasteward_cnpg.collect.logs import log_lines
 from hasteward_cnpg.collect.seeding import with_seeding
 from hasteward_cnpg.collect.server import read_server, server_query
 from hasteward_cnpg.collect.vacancies import with_vacancies
-from hasteward_cnpg.evidence import (
+from hasteward_cnpg.evidence.cluster import (
     ClaimState,
     ClusterFacts,
     ContainerState,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from hasteward import ClusterRef, EngineContext, Json, Known, Wait, read_workload
-from hasteward_cnpg.evidence import Evidence, MemberEvidence
+from hasteward_cnpg.evidence.cluster import Evidence, MemberEvidence
 from hasteward_cnpg.evidence.vacancies import UnfinishedJob, Vacancy
 from hasteward_cnpg.facts.objects import parse_cluster
 from hasteward_cnpg.facts.vacancies import Roster, missing_names

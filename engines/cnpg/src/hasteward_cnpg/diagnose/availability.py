@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from hasteward import ClusterRef, Diagnosis, Known, Severity, Unread
-from hasteward_cnpg.analyse import Analysis
+from hasteward_cnpg.analyse.analysis import Analysis
 from hasteward_cnpg.analyse.authority import cluster_of
 from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.diagnose.space import disk_full, space_advice
-from hasteward_cnpg.evidence import ClusterFacts, Evidence, MemberEvidence, Trouble
+from hasteward_cnpg.evidence.cluster import ClusterFacts, Evidence, MemberEvidence, Trouble
 from hasteward_cnpg.evidence.sessions import Connections, Synchronous
 from hasteward_cnpg.facts.capacity import counted, nearly_full
 from hasteward_sql.postgresql import literal

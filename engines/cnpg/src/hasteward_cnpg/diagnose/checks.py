@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from hasteward import Check, CheckStatus, ClusterRef, Known, Reading, why_not
-from hasteward_cnpg.analyse import analyse
+from hasteward_cnpg.analyse.analysis import analyse
 from hasteward_cnpg.analyse.authority import cluster_of
 from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.diagnose.cluster import findings
 from hasteward_cnpg.diagnose.space import cannot_grow
-from hasteward_cnpg.evidence import Evidence, ServerFacts
+from hasteward_cnpg.evidence.cluster import Evidence, ServerFacts
 from hasteward_cnpg.facts.capacity import MIB, rounded_size
 from hasteward_cnpg.facts.repair_inputs import RepairInputs
 from hasteward_sql.postgresql import NEW_PREFIX, OLD_PREFIX

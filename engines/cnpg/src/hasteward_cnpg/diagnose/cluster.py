@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from hasteward import Authority, ClusterRef, Diagnosis, Health, Known, Severity, Suggestion, kubectl
-from hasteward_cnpg.analyse import Analysis, Standing, Uncertainty
-from hasteward_cnpg.analyse.authority import cluster_of
+from hasteward_cnpg.analyse.analysis import Analysis
+from hasteward_cnpg.analyse.authority import Standing, Uncertainty, cluster_of
 from hasteward_cnpg.analyse.operator import operator_inactive
 from hasteward_cnpg.diagnose import commands
-from hasteward_cnpg.evidence import ClaimState, ClusterFacts, Evidence, MemberEvidence, failed
+from hasteward_cnpg.evidence.cluster import ClaimState, ClusterFacts, Evidence, MemberEvidence, failed
 from hasteward_cnpg.facts.lineage import rewinds
 from hasteward_cnpg.resources import FENCED_INSTANCES, HIBERNATION, OPERATOR_PODS, RECONCILIATION
 

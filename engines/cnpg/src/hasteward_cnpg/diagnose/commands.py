@@ -16,7 +16,7 @@ from hasteward import (
     Suggestion,
     kubectl,
 )
-from hasteward_cnpg.evidence import ClusterFacts
+from hasteward_cnpg.evidence.cluster import ClusterFacts
 from hasteward_cnpg.facts.connections import TITLES
 from hasteward_cnpg.facts.names import claim_of
 from hasteward_cnpg.resources import (

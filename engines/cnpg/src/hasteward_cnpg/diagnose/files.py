@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from hasteward import ClusterRef, Diagnosis, Hint, Known, Severity, ShellCommand, Suggestion, kubectl, why_not
-from hasteward_cnpg.analyse import Analysis
+from hasteward_cnpg.analyse.analysis import Analysis
 from hasteward_cnpg.analyse.authority import cluster_of
 from hasteward_cnpg.diagnose import commands
-from hasteward_cnpg.evidence import ClusterFacts, Evidence, MemberEvidence
+from hasteward_cnpg.evidence.cluster import ClusterFacts, Evidence, MemberEvidence
 from hasteward_cnpg.evidence.directory import Inaccessible
 
 

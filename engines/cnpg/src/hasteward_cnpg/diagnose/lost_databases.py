@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from hasteward import ClusterRef, Diagnosis, Hint, Severity, Suggestion, kubectl, with_flags
-from hasteward_cnpg.analyse import Analysis
+from hasteward_cnpg.analyse.analysis import Analysis
 from hasteward_cnpg.analyse.members import server_of
 from hasteward_cnpg.diagnose import commands
-from hasteward_cnpg.evidence import Evidence
+from hasteward_cnpg.evidence.cluster import Evidence
 from hasteward_cnpg.facts.names import ordinal_of
 
 

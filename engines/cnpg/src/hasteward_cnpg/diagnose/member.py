@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from hasteward import Assessment, ClusterRef, Diagnosis, Hint, Known, Severity, rounded_size
 from hasteward_cnpg.analyse.remedy import never_streamed
 from hasteward_cnpg.diagnose import commands
-from hasteward_cnpg.evidence import ClusterFacts, MemberEvidence, ServerFacts, Trouble
+from hasteward_cnpg.evidence.cluster import ClusterFacts, MemberEvidence, ServerFacts, Trouble
 from hasteward_cnpg.facts.names import slot_name
 from hasteward_cnpg.resources import SLOT_PREFIX
 

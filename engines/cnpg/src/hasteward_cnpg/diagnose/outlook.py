@@ -7,12 +7,12 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from hasteward import ClusterRef, Diagnosis, Hint, Known, Severity
-from hasteward_cnpg.analyse import Analysis
+from hasteward_cnpg.analyse.analysis import Analysis
 from hasteward_cnpg.analyse.authority import cluster_of, reference_of
 from hasteward_cnpg.analyse.members import server_of
 from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.diagnose.space import space_advice
-from hasteward_cnpg.evidence import ClusterFacts, Evidence, MemberEvidence, Slot, Trouble
+from hasteward_cnpg.evidence.cluster import ClusterFacts, Evidence, MemberEvidence, Slot, Trouble
 from hasteward_cnpg.evidence.volumes import VolumeFacts
 from hasteward_cnpg.facts.capacity import counted, nearly_full, rounded_size
 from hasteward_cnpg.facts.names import slot_name

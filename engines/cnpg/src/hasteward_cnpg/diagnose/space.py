@@ -18,11 +18,18 @@ from hasteward import (
     kubectl,
     with_flags,
 )
-from hasteward_cnpg.analyse import Analysis, Standing, Uncertainty
-from hasteward_cnpg.analyse.authority import CONTAINED, accepting_writes, cluster_of, reference_of
+from hasteward_cnpg.analyse.analysis import Analysis
+from hasteward_cnpg.analyse.authority import (
+    CONTAINED,
+    Standing,
+    Uncertainty,
+    accepting_writes,
+    cluster_of,
+    reference_of,
+)
 from hasteward_cnpg.analyse.space import blocking_replicas
 from hasteward_cnpg.diagnose import commands
-from hasteward_cnpg.evidence import ClusterFacts, Evidence, MemberEvidence, Trouble
+from hasteward_cnpg.evidence.cluster import ClusterFacts, Evidence, MemberEvidence, Trouble
 from hasteward_cnpg.evidence.directory import NeedsDeepTriage
 from hasteward_cnpg.facts.names import claim_of, ordinal_of
 

@@ -18,10 +18,10 @@ from hasteward import (
     with_changes,
     with_findings,
 )
-from hasteward_cnpg.analyse import Analysis
+from hasteward_cnpg.analyse.analysis import Analysis
 from hasteward_cnpg.analyse.authority import cluster_of
 from hasteward_cnpg.diagnose import commands
-from hasteward_cnpg.evidence import Evidence
+from hasteward_cnpg.evidence.cluster import Evidence
 from hasteward_cnpg.evidence.vacancies import Vacancy
 
 _MISSING = "cnpg-member-missing"

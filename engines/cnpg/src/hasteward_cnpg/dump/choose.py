@@ -24,9 +24,10 @@ from hasteward import (
     kubectl,
     short,
 )
-from hasteward_cnpg.analyse import Analysis, Uncertainty
+from hasteward_cnpg.analyse.analysis import Analysis
+from hasteward_cnpg.analyse.authority import Uncertainty
 from hasteward_cnpg.analyse.members import server_of
-from hasteward_cnpg.evidence import Evidence, ServerFacts
+from hasteward_cnpg.evidence.cluster import Evidence, ServerFacts
 from hasteward_cnpg.facts.capacity import LEAST_MEMORY, producer_limit, rounded_size
 from hasteward_cnpg.resources import pod_of
 from hasteward_sql import ARCHIVE_SECONDS, stale

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from hasteward import ClusterRef, CompareOptions, EngineContext, RestoreSource, RowComparison
-from hasteward_cnpg.analyse import analyse
+from hasteward_cnpg.analyse.analysis import analyse
 from hasteward_cnpg.analyse.members import server_of
 from hasteward_cnpg.collect.login import login_of
 from hasteward_cnpg.collect.triage import collect
-from hasteward_cnpg.dump import source_of
 from hasteward_cnpg.dump.choose import choose, primary_instead
+from hasteward_cnpg.dump.run import source_of
 from hasteward_cnpg.resources import pod_of
 from hasteward_sql.postgresql import compare_snapshots, compare_with_live
 

@@ -7,7 +7,8 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 
-from hasteward_cnpg.evidence import UNREADABLE, ControlFacts, Fork, Lsn, Position, Tally
+from hasteward_cnpg.evidence.cluster import UNREADABLE, ControlFacts, Fork, Position, Tally
+from hasteward_cnpg.evidence.lsn import Lsn
 from hasteward_cnpg.facts.capacity import parse_df
 from hasteward_cnpg.facts.lineage import parse_history, stretches_past
 from hasteward_cnpg.facts.shell import parse_sections

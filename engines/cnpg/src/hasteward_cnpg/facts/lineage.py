@@ -13,7 +13,8 @@ import re
 from dataclasses import dataclass
 from enum import StrEnum
 
-from hasteward_cnpg.evidence import Fork, Lsn, Position
+from hasteward_cnpg.evidence.cluster import Fork, Position
+from hasteward_cnpg.evidence.lsn import Lsn
 
 _LINE = re.compile(r"\s*(\d+)\s+([0-9A-Fa-f]{1,8}/[0-9A-Fa-f]{1,8})(\s.*)?")
 

@@ -13,7 +13,7 @@ from datetime import datetime
 from enum import IntEnum
 from typing import Any, NamedTuple
 
-from hasteward_cnpg.evidence import Trouble
+from hasteward_cnpg.evidence.cluster import Trouble
 from hasteward_cnpg.evidence.volumes import FailedWrite
 from hasteward_cnpg.facts.ages import age_of
 from hasteward_cnpg.facts.redaction import without_secrets

@@ -10,7 +10,7 @@ from posixpath import normpath
 from typing import Any
 
 from hasteward import ClusterRef, Helper, Mount, Provisions, find_condition, parse_timestamp
-from hasteward_cnpg.evidence import ClaimState, ClusterFacts, ContainerState, FailedJoin, PodFacts
+from hasteward_cnpg.evidence.cluster import ClaimState, ClusterFacts, ContainerState, FailedJoin, PodFacts
 from hasteward_cnpg.facts.ages import age_of
 from hasteward_cnpg.facts.names import claim_of
 from hasteward_cnpg.facts.redaction import without_secrets

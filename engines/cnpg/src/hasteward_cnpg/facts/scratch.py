@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from hasteward import ClusterRef, Manifest, Plan, Reversal, Step, rounded_size
-from hasteward_cnpg.evidence import Lsn
+from hasteward_cnpg.evidence.lsn import Lsn
 from hasteward_cnpg.facts.objects import mapping
 from hasteward_cnpg.resources import SUPERUSER
 

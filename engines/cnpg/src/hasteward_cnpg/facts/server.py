@@ -6,10 +6,9 @@ from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any
 
-from hasteward_cnpg.evidence import (
+from hasteward_cnpg.evidence.cluster import (
     DatabaseSize,
     Fork,
-    Lsn,
     MemberEvidence,
     Receiver,
     ServerFacts,
@@ -17,6 +16,7 @@ from hasteward_cnpg.evidence import (
     Standby,
     Trouble,
 )
+from hasteward_cnpg.evidence.lsn import Lsn
 from hasteward_cnpg.evidence.sessions import Connections, Synchronous
 from hasteward_cnpg.evidence.wal import Archiver
 from hasteward_cnpg.facts.files import segment_start, segment_timeline

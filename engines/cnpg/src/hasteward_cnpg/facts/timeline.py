@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
-from hasteward_cnpg.evidence import Fork, Position
+from hasteward_cnpg.evidence.cluster import Fork, Position
 from hasteward_cnpg.facts.scratch import ISOLATED, START_SERVER
 
 #: these settings are the member's own: its data must be durable, and the new timeline must reach the archive

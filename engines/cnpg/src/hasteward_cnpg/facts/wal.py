@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from hasteward_cnpg.evidence import Lsn
+from hasteward_cnpg.evidence.lsn import Lsn
 from hasteward_cnpg.evidence.wal import WalFacts, WalSlot
 from hasteward_cnpg.facts.shell import parse_sections
 

@@ -27,7 +27,7 @@ from hasteward_cnpg.collect.clusters import data_claims, member_pods
 from hasteward_cnpg.collect.server import read_server
 from hasteward_cnpg.collect.triage import cluster_body, read_cluster
 from hasteward_cnpg.collect.vacancies import read_unfinished_job
-from hasteward_cnpg.evidence import ClusterFacts, ContainerState, ServerFacts
+from hasteward_cnpg.evidence.cluster import ClusterFacts, ContainerState, ServerFacts
 from hasteward_cnpg.evidence.vacancies import UnfinishedJob
 from hasteward_cnpg.facts.objects import failed_join, is_bootstrapping, mapping, name_of, parse_pod, uid_of
 from hasteward_cnpg.facts.server import why_not_following

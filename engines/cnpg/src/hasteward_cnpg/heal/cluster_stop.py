@@ -27,7 +27,7 @@ from hasteward_cnpg.analyse.promotion import why_not_promotable
 from hasteward_cnpg.collect.files import DataLocation, read_files
 from hasteward_cnpg.collect.triage import read_cluster, reread_all
 from hasteward_cnpg.diagnose.commands import promote
-from hasteward_cnpg.evidence import ClusterFacts
+from hasteward_cnpg.evidence.cluster import ClusterFacts
 from hasteward_cnpg.evidence.directory import has_nothing_to_capture
 from hasteward_cnpg.facts import shell
 from hasteward_cnpg.facts.names import ordinal_of

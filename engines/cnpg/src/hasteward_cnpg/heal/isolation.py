@@ -22,7 +22,7 @@ from hasteward import (
     kubectl,
     short,
 )
-from hasteward_cnpg.evidence import ContainerState
+from hasteward_cnpg.evidence.cluster import ContainerState
 from hasteward_cnpg.facts.objects import parse_fences, parse_pod
 from hasteward_cnpg.facts.shell import SERVES, script
 from hasteward_cnpg.heal.base import BaseStep

@@ -20,7 +20,8 @@ from hasteward import (
     end_helper,
     start_helper,
 )
-from hasteward_cnpg.analyse import Standing, analyse
+from hasteward_cnpg.analyse.analysis import analyse
+from hasteward_cnpg.analyse.authority import Standing
 from hasteward_cnpg.analyse.remedy import crash_loop, is_lost
 from hasteward_cnpg.collect.triage import collect, read_cluster
 from hasteward_cnpg.evidence.directory import Leftovers

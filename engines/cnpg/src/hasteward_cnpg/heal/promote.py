@@ -26,7 +26,7 @@ from hasteward import (
 from hasteward_cnpg.collect.files import DataLocation, read_files
 from hasteward_cnpg.collect.server import read_server
 from hasteward_cnpg.collect.triage import cluster_body, read_cluster
-from hasteward_cnpg.evidence import Lsn
+from hasteward_cnpg.evidence.lsn import Lsn
 from hasteward_cnpg.facts import shell
 from hasteward_cnpg.facts.objects import mapping
 from hasteward_cnpg.facts.scratch import RUN

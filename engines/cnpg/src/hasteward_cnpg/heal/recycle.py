@@ -24,7 +24,7 @@ from hasteward import (
 from hasteward_cnpg.capture.wal import save_wal
 from hasteward_cnpg.collect.server import read_server
 from hasteward_cnpg.collect.triage import read_cluster
-from hasteward_cnpg.evidence import Lsn
+from hasteward_cnpg.evidence.lsn import Lsn
 from hasteward_cnpg.facts.capacity import rounded_size
 from hasteward_cnpg.facts.files import segment_name
 from hasteward_cnpg.facts.names import slot_name

@@ -19,7 +19,7 @@ from hasteward import (
 from hasteward_cnpg.analyse.rewinds import endangered_by_rewind
 from hasteward_cnpg.collect.triage import collect, read_cluster
 from hasteward_cnpg.diagnose import commands
-from hasteward_cnpg.evidence import ClusterFacts, Evidence
+from hasteward_cnpg.evidence.cluster import ClusterFacts, Evidence
 from hasteward_cnpg.facts.objects import mapping
 from hasteward_cnpg.heal.base import entry_of
 from hasteward_cnpg.heal.client import ClusterClient

@@ -35,7 +35,7 @@ from hasteward import (
 from hasteward_cnpg.capture.wal import save_wal
 from hasteward_cnpg.collect.clusters import data_claims
 from hasteward_cnpg.collect.triage import read_cluster
-from hasteward_cnpg.evidence import ContainerState
+from hasteward_cnpg.evidence.cluster import ContainerState
 from hasteward_cnpg.facts.objects import mapping, name_of, parse_pod
 from hasteward_cnpg.facts.relocation import MOVE_BACK, MOVE_OUT, NO_ROOM, RECOVER
 from hasteward_cnpg.facts.shell import script

@@ -33,16 +33,15 @@ from hasteward import (
     short,
     watched_captures,
 )
-from hasteward_cnpg.analyse import Standing
-from hasteward_cnpg.analyse.authority import CONTAINED, AuthorityDecision, decide_authority
+from hasteward_cnpg.analyse.authority import CONTAINED, AuthorityDecision, Standing, decide_authority
 from hasteward_cnpg.analyse.remedy import may_be_overwritten
-from hasteward_cnpg.capture import save_pgdata
+from hasteward_cnpg.capture.pgdata import save_pgdata
 from hasteward_cnpg.collect.files import DataLocation, read_checksum
 from hasteward_cnpg.collect.login import login_of
 from hasteward_cnpg.collect.triage import reread
 from hasteward_cnpg.diagnose import commands
-from hasteward_cnpg.evidence import Lsn
 from hasteward_cnpg.evidence.directory import has_nothing_to_capture
+from hasteward_cnpg.evidence.lsn import Lsn
 from hasteward_cnpg.facts import shell
 from hasteward_cnpg.heal.base import BaseStep, entry_of, helper_of
 from hasteward_cnpg.heal.capture_watch import CaptureWatch

@@ -21,7 +21,7 @@ from hasteward import (
     SecretMount,
     manifest,
 )
-from hasteward_cnpg.evidence import Evidence
+from hasteward_cnpg.evidence.cluster import Evidence
 from hasteward_cnpg.facts.names import claim_of_tablespace, next_member
 from hasteward_cnpg.facts.objects import HelperFacts
 from hasteward_cnpg.facts.repair_inputs import RepairInputs

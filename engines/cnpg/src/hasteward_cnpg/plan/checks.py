@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from hasteward import ClusterRef, GivenUp, Hint, Known, Refused, Suggestion
-from hasteward_cnpg.analyse import analyse
+from hasteward_cnpg.analyse.analysis import analyse
 from hasteward_cnpg.analyse.operator import operator_inactive, rewound_at_start
 from hasteward_cnpg.diagnose import commands
-from hasteward_cnpg.evidence import ClusterFacts, Evidence
+from hasteward_cnpg.evidence.cluster import ClusterFacts, Evidence
 from hasteward_cnpg.facts.names import ordinal_of
 from hasteward_cnpg.resources import FENCED_INSTANCES, HIBERNATION, OPERATOR_PODS, RECONCILIATION
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 from hasteward import ClusterRef, Hint, Known, Refused, Remediation, Suggestion, Target
 from hasteward_cnpg.analyse.rewinds import endangered_by_rewind
 from hasteward_cnpg.diagnose import commands
-from hasteward_cnpg.evidence import Evidence
+from hasteward_cnpg.evidence.cluster import Evidence
 from hasteward_cnpg.facts.names import ordinal_of
 
 

@@ -28,10 +28,10 @@ from hasteward import (
     Unread,
     why_not,
 )
-from hasteward_cnpg.analyse import analyse
+from hasteward_cnpg.analyse.analysis import analyse
 from hasteward_cnpg.analyse.promotion import UNRECOVERABLE_DAMAGE, rewind_point
 from hasteward_cnpg.diagnose import commands
-from hasteward_cnpg.evidence import ClaimState, Evidence, Illegible, MemberEvidence, Trouble
+from hasteward_cnpg.evidence.cluster import ClaimState, Evidence, Illegible, MemberEvidence, Trouble
 from hasteward_cnpg.facts.names import ordinal_of
 from hasteward_cnpg.facts.objects import HelperFacts
 from hasteward_cnpg.facts.repair_inputs import MemberInputs, RepairInputs

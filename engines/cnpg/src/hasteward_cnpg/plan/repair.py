@@ -28,13 +28,14 @@ from hasteward import (
     kubectl,
     why_not,
 )
-from hasteward_cnpg.analyse import Analysis, Standing, analyse
+from hasteward_cnpg.analyse.analysis import Analysis, analyse
+from hasteward_cnpg.analyse.authority import Standing
 from hasteward_cnpg.analyse.members import readable_when_stopped, server_of
 from hasteward_cnpg.analyse.operator import blocking_fences, why_holds_up_pods
 from hasteward_cnpg.analyse.remedy import is_lost, is_streaming
 from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.diagnose.space import space_advice
-from hasteward_cnpg.evidence import Evidence, MemberEvidence, ServerFacts, Trouble
+from hasteward_cnpg.evidence.cluster import Evidence, MemberEvidence, ServerFacts, Trouble
 from hasteward_cnpg.evidence.directory import Leftovers
 from hasteward_cnpg.facts.capacity import rounded_size
 from hasteward_cnpg.facts.names import ordinal_of

@@ -27,11 +27,11 @@ from hasteward import (
     Treatment,
     manifest,
 )
-from hasteward_cnpg.analyse import analyse
+from hasteward_cnpg.analyse.analysis import analyse
 from hasteward_cnpg.analyse.authority import cluster_of
 from hasteward_cnpg.analyse.space import Relief, blocking_replicas, find_relief
 from hasteward_cnpg.diagnose import commands
-from hasteward_cnpg.evidence import Evidence, MemberEvidence, Trouble
+from hasteward_cnpg.evidence.cluster import Evidence, MemberEvidence, Trouble
 from hasteward_cnpg.facts.capacity import MIB, rounded_size
 from hasteward_cnpg.facts.objects import HelperFacts
 from hasteward_cnpg.facts.repair_inputs import RepairInputs

@@ -45,8 +45,8 @@ from hasteward_cnpg.recover.quota import check_quotas
 from hasteward_cnpg.recover.servers import await_recovery, keep_scratch_cluster, require_role, scratch_cluster
 from hasteward_cnpg.recover.window import require_archive, usable_backups, with_store
 from hasteward_cnpg.resources import BARMAN_PLUGIN, CLUSTERS, DATA_DIRECTORY, pod_of
-from hasteward_cnpg.restore import verified_primary
 from hasteward_cnpg.restore.related_objects import check_related_objects
+from hasteward_cnpg.restore.run import verified_primary
 from hasteward_sql.postgresql import (
     BaseBackup,
     Destination,

@@ -34,7 +34,6 @@ from hasteward import (
     require_listed,
     temporary_lease,
 )
-from hasteward_cnpg import restore
 from hasteward_cnpg.facts.objects import name_of, parse_cluster, parse_pod
 from hasteward_cnpg.facts.recovery_job import (
     SIDECAR,
@@ -52,6 +51,7 @@ from hasteward_cnpg.resources import (
     all_pods_selector,
     pod_of,
 )
+from hasteward_cnpg.restore import run as restore
 from hasteward_sql.postgresql import NO_EVENT_TRIGGERS, NO_FOREIGN_TABLES
 
 

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from hasteward import ClusterRef, EngineContext, Known, Refused, Suggestion, kubectl, short
-from hasteward_cnpg.analyse import Analysis, Uncertainty
-from hasteward_cnpg.evidence import ClusterFacts, Evidence, ServerFacts
+from hasteward_cnpg.analyse.analysis import Analysis
+from hasteward_cnpg.analyse.authority import Uncertainty
+from hasteward_cnpg.evidence.cluster import ClusterFacts, Evidence, ServerFacts
 from hasteward_cnpg.facts.capacity import rounded_size
 from hasteward_cnpg.resources import DATA_DIRECTORY, pod_of
 from hasteward_sql.postgresql import DatabaseRestore, space_needed, volumes_each

@@ -22,7 +22,7 @@ from hasteward import (
     helper_pod,
     why_not,
 )
-from hasteward_galera.capture import StoppedMember, save_datadir
+from hasteward_galera.capture.datadir import StoppedMember, save_datadir
 from hasteward_galera.collect.triage import collect
 from hasteward_galera.collect.volume_users import volume_users
 from hasteward_galera.evidence import MemberEvidence

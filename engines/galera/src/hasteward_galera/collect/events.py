@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from functools import partial
 
 from hasteward import Answer, Authority, EngineContext, Health, Known, TriageReport, attempt
-from hasteward_galera.analyse import server_of
+from hasteward_galera.analyse.components import server_of
 from hasteward_galera.collect.login import password
 from hasteward_galera.collect.triage import ask
 from hasteward_galera.evidence import ClusterFacts, Evidence

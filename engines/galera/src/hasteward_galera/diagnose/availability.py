@@ -6,8 +6,10 @@ These are full volumes, Services without endpoints, and commits that hang or are
 from __future__ import annotations
 
 from hasteward import ClusterRef, Diagnosis, Known, Severity, counted, kubectl
-from hasteward_galera.analyse import LAG_SETS, Analysis, work_of
+from hasteward_galera.analyse.analysis import Analysis
 from hasteward_galera.analyse.components import answering_servers
+from hasteward_galera.analyse.members import LAG_SETS
+from hasteward_galera.analyse.operator_activity import work_of
 from hasteward_galera.diagnose.commands import repair_command_for, sql_command
 from hasteward_galera.diagnose.login import about_login
 from hasteward_galera.diagnose.space import about_volume

@@ -18,12 +18,13 @@ from hasteward import (
     kubectl,
     with_findings,
 )
-from hasteward_galera.analyse import Standing, components, has_no_socket, server_of
 from hasteward_galera.analyse.authority import decide_authority
+from hasteward_galera.analyse.components import components, has_no_socket, server_of
 from hasteward_galera.analyse.replication_primary import planned_work
-from hasteward_galera.diagnose import report
+from hasteward_galera.analyse.standing import Standing
 from hasteward_galera.diagnose.availability import DESYNCED
 from hasteward_galera.diagnose.commands import patch_command
+from hasteward_galera.diagnose.report import report
 from hasteward_galera.evidence import Evidence, MemberEvidence, ReplicationEvidence
 from hasteward_galera.resources import claim_of
 

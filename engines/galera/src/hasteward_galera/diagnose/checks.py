@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from hasteward import Check, CheckStatus, ClusterRef, Known, Severity, why_not
-from hasteward_galera.analyse import analyse
+from hasteward_galera.analyse.analysis import analyse
 from hasteward_galera.diagnose.cluster import about_retention
 from hasteward_galera.diagnose.commands import patch_command
 from hasteward_galera.diagnose.operator import about_hazard, about_operator

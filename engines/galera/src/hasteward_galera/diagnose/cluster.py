@@ -3,15 +3,11 @@
 from __future__ import annotations
 
 from hasteward import ClusterRef, Diagnosis, Known, Severity, kubectl
-from hasteward_galera.analyse import (
-    Analysis,
-    OperatorWork,
-    Standing,
-    Uncertainty,
-    server_of,
-    serves_without_history,
-    work_of,
-)
+from hasteward_galera.analyse.analysis import Analysis
+from hasteward_galera.analyse.components import server_of, serves_without_history
+from hasteward_galera.analyse.operator_activity import OperatorWork, work_of
+from hasteward_galera.analyse.questions import Uncertainty
+from hasteward_galera.analyse.standing import Standing
 from hasteward_galera.diagnose.commands import patch_command, repair_command
 from hasteward_galera.diagnose.outage import next_command
 from hasteward_galera.evidence import Evidence

@@ -6,7 +6,7 @@ import json
 import shlex
 
 from hasteward import Assessment, Authority, ClusterRef, Hint, Remediation, Suggestion, kubectl, with_flags
-from hasteward_galera.analyse import Analysis
+from hasteward_galera.analyse.analysis import Analysis
 from hasteward_galera.analyse.members import awaits_deep_read
 from hasteward_galera.evidence import ClusterFacts, Evidence
 from hasteward_galera.resources import CONTAINER, GATE, claim_of, config_claim_of

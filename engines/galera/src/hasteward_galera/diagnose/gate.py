@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from hasteward import ClusterRef, Diagnosis, Hint, Known, Severity, kubectl
-from hasteward_galera.analyse import Analysis
+from hasteward_galera.analyse.analysis import Analysis
 from hasteward_galera.analyse.fence_release import DataAtRisk, data_at_risk
 from hasteward_galera.diagnose.commands import deep_triage_command, gate_command, overwrite_advice
 from hasteward_galera.diagnose.outage import next_command

@@ -5,14 +5,12 @@ from __future__ import annotations
 import re
 
 from hasteward import Authority, ClusterRef, Diagnosis, Hint, Known, Severity, Suggestion, kubectl
-from hasteward_galera.analyse import (
-    Analysis,
-    RecoveryStatus,
-    Standing,
-    Uncertainty,
-    server_of,
-)
+from hasteward_galera.analyse.analysis import Analysis
 from hasteward_galera.analyse.bootstrap import startable_members
+from hasteward_galera.analyse.components import server_of
+from hasteward_galera.analyse.outage import RecoveryStatus
+from hasteward_galera.analyse.questions import Uncertainty
+from hasteward_galera.analyse.standing import Standing
 from hasteward_galera.diagnose.commands import (
     delete_volumes_command,
     gate_command,

@@ -18,21 +18,20 @@ from hasteward import (
     counted,
     kubectl,
 )
-from hasteward_galera.analyse import (
-    Analysis,
-    Standing,
+from hasteward_galera.analyse.analysis import Analysis
+from hasteward_galera.analyse.components import (
     cannot_accept_writes,
-    cause_of,
     has_no_socket,
-    is_full,
-    loops_in_transfer,
+    is_serving,
     possible_writers,
+    primary_servers,
     server_of,
-    work_of,
 )
-from hasteward_galera.analyse.components import is_serving, primary_servers
-from hasteward_galera.analyse.members import FOUND_NO_PRIMARY, awaits_deep_read, with_cause
-from hasteward_galera.analyse.remedy import is_ruined
+from hasteward_galera.analyse.members import FOUND_NO_PRIMARY, awaits_deep_read, cause_of, with_cause
+from hasteward_galera.analyse.operator_activity import work_of
+from hasteward_galera.analyse.remedy import is_ruined, loops_in_transfer
+from hasteward_galera.analyse.space import is_full
+from hasteward_galera.analyse.standing import Standing
 from hasteward_galera.diagnose.availability import DESYNCED, is_slow
 from hasteward_galera.diagnose.commands import (
     choices_command,

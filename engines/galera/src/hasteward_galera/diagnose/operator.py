@@ -3,21 +3,12 @@
 from __future__ import annotations
 
 from hasteward import ClusterRef, Diagnosis, Hint, Severity, kubectl
-from hasteward_galera.analyse import (
-    Analysis,
-    OperatorWork,
-    RecoveryStatus,
-    can_halt,
-    failed_recovery,
-    server_of,
-    unread_flags,
-    work_of,
-)
-from hasteward_galera.analyse.components import components, servers_keep_starting
-from hasteward_galera.analyse.hazard import lacks_only_evidence
+from hasteward_galera.analyse.analysis import Analysis
+from hasteward_galera.analyse.components import components, server_of, servers_keep_starting
+from hasteward_galera.analyse.hazard import can_halt, lacks_only_evidence, unread_flags
 from hasteward_galera.analyse.last_stop import LastStopProof, flagged_member, members_at_stake, stopped_last
-from hasteward_galera.analyse.operator_activity import stranded_member
-from hasteward_galera.analyse.outage import pending_members
+from hasteward_galera.analyse.operator_activity import OperatorWork, failed_recovery, stranded_member, work_of
+from hasteward_galera.analyse.outage import RecoveryStatus, pending_members
 from hasteward_galera.diagnose.commands import (
     gate_command,
     patch_command,

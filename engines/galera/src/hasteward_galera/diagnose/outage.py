@@ -12,21 +12,14 @@ from hasteward import (
     why_not,
     with_flags,
 )
-from hasteward_galera.analyse import (
-    Analysis,
-    BootstrapChoice,
-    NoChoice,
-    OperatorWork,
-    RecoveryStatus,
-    Standing,
-    cannot_accept_writes,
-    is_full,
-    server_of,
-    work_of,
-)
-from hasteward_galera.analyse.bootstrap import startable_members
-from hasteward_galera.analyse.components import may_run
+from hasteward_galera.analyse.analysis import Analysis
+from hasteward_galera.analyse.bootstrap import BootstrapChoice, NoChoice, startable_members
+from hasteward_galera.analyse.components import cannot_accept_writes, may_run, server_of
 from hasteward_galera.analyse.members import awaits_deep_read
+from hasteward_galera.analyse.operator_activity import OperatorWork, work_of
+from hasteward_galera.analyse.outage import RecoveryStatus
+from hasteward_galera.analyse.space import is_full
+from hasteward_galera.analyse.standing import Standing
 from hasteward_galera.diagnose.commands import (
     choices_command,
     logs_command,

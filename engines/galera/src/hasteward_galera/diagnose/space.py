@@ -13,9 +13,10 @@ from hasteward import (
     rounded_size,
     with_flags,
 )
-from hasteward_galera.analyse import Analysis, Standing, is_almost_full, is_full, server_of, would_fit
-from hasteward_galera.analyse.components import is_serving
-from hasteward_galera.analyse.space import is_low_on_space
+from hasteward_galera.analyse.analysis import Analysis
+from hasteward_galera.analyse.components import is_serving, server_of
+from hasteward_galera.analyse.space import is_almost_full, is_full, is_low_on_space, would_fit
+from hasteward_galera.analyse.standing import Standing
 from hasteward_galera.diagnose.commands import (
     deep_triage_command,
     delete_volumes_command,

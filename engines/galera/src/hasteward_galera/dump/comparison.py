@@ -13,13 +13,13 @@ from hasteward import (
     RowComparison,
     Selection,
 )
-from hasteward_galera.analyse import analyse
+from hasteward_galera.analyse.analysis import analyse
 from hasteward_galera.analyse.components import synced_members
 from hasteward_galera.collect.login import require_password
 from hasteward_galera.collect.replication import on_primary
 from hasteward_galera.collect.triage import collect, read_cluster
-from hasteward_galera.dump import dump
 from hasteward_galera.dump.member_choice import choose_member
+from hasteward_galera.dump.run import dump
 from hasteward_galera.resources import pod_of
 from hasteward_sql import mysql
 from hasteward_sql.mysql import compare_backups, compare_with_server

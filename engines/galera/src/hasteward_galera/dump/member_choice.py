@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from hasteward import Authority, ClusterRef, Hint, InvalidInput, Refused, Suggestion
-from hasteward_galera.analyse import Analysis, server_of
-from hasteward_galera.analyse.components import answering_servers, members_by_load, primary_servers
+from hasteward_galera.analyse.analysis import Analysis
+from hasteward_galera.analyse.components import answering_servers, members_by_load, primary_servers, server_of
 from hasteward_galera.diagnose.login import require_login
 from hasteward_galera.evidence import Evidence, ServerFacts
 from hasteward_galera.facts.formatting import listed

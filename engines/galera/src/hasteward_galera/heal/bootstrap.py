@@ -25,17 +25,17 @@ from hasteward import (
     kubectl,
     short,
 )
-from hasteward_galera.analyse import (
-    AuthorityDecision,
+from hasteward_galera.analyse.analysis import analyse
+from hasteward_galera.analyse.authority import AuthorityDecision
+from hasteward_galera.analyse.bootstrap import (
     BootstrapChoice,
-    analyse,
     confirm_bootstrap,
     confirm_chosen,
     joining_positions,
 )
 from hasteward_galera.analyse.components import is_serving
 from hasteward_galera.analyse.fence_release import is_down
-from hasteward_galera.capture import StoppedMember, save_datadir
+from hasteward_galera.capture.datadir import StoppedMember, save_datadir
 from hasteward_galera.collect.triage import collect
 from hasteward_galera.evidence import Evidence, Position
 from hasteward_galera.facts.formatting import listed

@@ -18,7 +18,7 @@ from hasteward import (
     Unread,
     Warned,
 )
-from hasteward_galera.analyse import server_of
+from hasteward_galera.analyse.components import server_of
 from hasteward_galera.collect.triage import read_cluster
 from hasteward_galera.diagnose.commands import redirect_primary
 from hasteward_galera.evidence import Evidence

@@ -17,8 +17,8 @@ from hasteward import (
     Warned,
     require_helpers,
 )
-from hasteward_galera.analyse import analyse, possible_writers
-from hasteward_galera.analyse.components import primary_servers
+from hasteward_galera.analyse.analysis import analyse
+from hasteward_galera.analyse.components import possible_writers, primary_servers
 from hasteward_galera.facts.formatting import listed
 from hasteward_galera.facts.objects import mapping, name_of, parse_set
 from hasteward_galera.heal.client import ClusterClient

@@ -6,8 +6,8 @@ from dataclasses import replace
 from functools import partial
 
 from hasteward import Act, Depth, EngineContext, Memo, Overtaken, Record, Suggestion, Warned
-from hasteward_galera.analyse import NoChoice, analyse
-from hasteward_galera.analyse.bootstrap import restart_positions
+from hasteward_galera.analyse.analysis import analyse
+from hasteward_galera.analyse.bootstrap import NoChoice, restart_positions
 from hasteward_galera.analyse.fence_release import is_down
 from hasteward_galera.collect.triage import collect
 from hasteward_galera.evidence import Position

@@ -25,7 +25,7 @@ from hasteward import (
     claims_of,
     kubectl,
 )
-from hasteward_galera.analyse import server_of
+from hasteward_galera.analyse.components import server_of
 from hasteward_galera.facts.formatting import listed
 from hasteward_galera.facts.objects import (
     is_gated,

@@ -17,7 +17,7 @@ from hasteward import (
     Warned,
     require_recreation,
 )
-from hasteward_galera.analyse import server_of
+from hasteward_galera.analyse.components import server_of
 from hasteward_galera.analyse.fence_release import is_down
 from hasteward_galera.facts.formatting import listed
 from hasteward_galera.facts.objects import mapping

@@ -17,8 +17,11 @@ from hasteward import (
     Warned,
     require_recreation,
 )
-from hasteward_galera.analyse import Standing, analyse, has_no_socket, is_full, server_of
+from hasteward_galera.analyse.analysis import analyse
+from hasteward_galera.analyse.components import has_no_socket, server_of
 from hasteward_galera.analyse.fence_release import is_down
+from hasteward_galera.analyse.space import is_full
+from hasteward_galera.analyse.standing import Standing
 from hasteward_galera.collect.login import require_password
 from hasteward_galera.collect.triage import read_cluster
 from hasteward_galera.evidence import Evidence

@@ -17,8 +17,9 @@ from hasteward import (
     rounded_size,
     short,
 )
-from hasteward_galera.analyse import components, has_no_socket, possible_writers, server_of, waits_for_space
+from hasteward_galera.analyse.components import components, has_no_socket, possible_writers, server_of
 from hasteward_galera.analyse.members import with_cause
+from hasteward_galera.analyse.space import waits_for_space
 from hasteward_galera.collect.triage import collect
 from hasteward_galera.diagnose.availability import DESYNCED
 from hasteward_galera.evidence import Evidence, MemberEvidence, Position

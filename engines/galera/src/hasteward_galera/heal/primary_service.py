@@ -22,7 +22,7 @@ from hasteward import (
     Record,
     Warned,
 )
-from hasteward_galera.analyse import components
+from hasteward_galera.analyse.components import components
 from hasteward_galera.diagnose.commands import redirect_primary
 from hasteward_galera.evidence import Evidence
 from hasteward_galera.facts.objects import mapping

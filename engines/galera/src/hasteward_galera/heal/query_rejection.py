@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from hasteward import Act, EngineContext, Known, Memo, Record, short
-from hasteward_galera.analyse import server_of
-from hasteward_galera.analyse.components import primary_servers
+from hasteward_galera.analyse.components import primary_servers, server_of
 from hasteward_galera.collect.login import require_password
 from hasteward_galera.collect.triage import read_cluster
 from hasteward_galera.facts.shell import sql_argv

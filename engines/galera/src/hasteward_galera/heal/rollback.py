@@ -25,7 +25,7 @@ from hasteward import (
     helper_failure,
     why_not,
 )
-from hasteward_galera.analyse import analyse
+from hasteward_galera.analyse.analysis import analyse
 from hasteward_galera.analyse.fence_release import (
     data_at_risk,
     evidence_against_operator,

@@ -10,7 +10,7 @@ from __future__ import annotations
 import contextlib
 
 from hasteward import ApiConflict, ApiForbidden, ApiNotFound, EngineContext, Known, Unread, Warned
-from hasteward_galera.analyse import server_of
+from hasteward_galera.analyse.components import server_of
 from hasteward_galera.evidence import Evidence, MemberEvidence
 from hasteward_galera.facts.objects import mapping
 from hasteward_galera.heal.client import ClusterClient

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 
 from hasteward import Act, EngineContext, Memo, Record
-from hasteward_galera.analyse import components
+from hasteward_galera.analyse.components import components
 from hasteward_galera.heal.client import galera_spec
 from hasteward_galera.heal.isolation import ClusterStep
 from hasteward_galera.heal.members import read_now

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from hasteward import EngineContext, Record, StepHandler
-from hasteward_galera.analyse import components
+from hasteward_galera.analyse.components import components
 from hasteward_galera.heal.client import ClusterClient
 from hasteward_galera.heal.fence import begun_entries
 from hasteward_galera.heal.members import read_now

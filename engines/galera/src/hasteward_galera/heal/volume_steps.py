@@ -23,8 +23,9 @@ from hasteward import (
     helper_failure,
     start_helper,
 )
-from hasteward_galera.analyse import Standing, analyse
-from hasteward_galera.capture import StoppedMember, save_datadir
+from hasteward_galera.analyse.analysis import analyse
+from hasteward_galera.analyse.standing import Standing
+from hasteward_galera.capture.datadir import StoppedMember, save_datadir
 from hasteward_galera.collect.deep_triage import recover
 from hasteward_galera.collect.triage import collect
 from hasteward_galera.evidence import MemberEvidence

@@ -30,20 +30,19 @@ from hasteward import (
     kubectl,
     manifest,
 )
-from hasteward_galera.analyse import (
-    Analysis,
-    NoChoice,
-    RecoveryStatus,
-    Standing,
-    cause_of,
-    confirm_bootstrap,
-    is_full,
+from hasteward_galera.analyse.analysis import Analysis
+from hasteward_galera.analyse.bootstrap import NoChoice, confirm_bootstrap
+from hasteward_galera.analyse.components import (
     possible_writers,
+    primary_servers,
     server_of,
     serves_without_history,
 )
-from hasteward_galera.analyse.components import primary_servers
 from hasteward_galera.analyse.fence_release import evidence_against_operator
+from hasteward_galera.analyse.members import cause_of
+from hasteward_galera.analyse.outage import RecoveryStatus
+from hasteward_galera.analyse.space import is_full
+from hasteward_galera.analyse.standing import Standing
 from hasteward_galera.diagnose.commands import logs_command, patch_command, repair_command
 from hasteward_galera.diagnose.outage import await_recovery, next_command
 from hasteward_galera.diagnose.space import space_advice

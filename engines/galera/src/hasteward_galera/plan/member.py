@@ -27,9 +27,11 @@ from hasteward import (
     kubectl,
     rounded_size,
 )
-from hasteward_galera.analyse import Analysis, Component, Standing, fits, server_of
-from hasteward_galera.analyse.components import is_serving, members_by_load
+from hasteward_galera.analyse.analysis import Analysis
+from hasteward_galera.analyse.components import Component, is_serving, members_by_load, server_of
 from hasteward_galera.analyse.members import cause_of
+from hasteward_galera.analyse.space import fits
+from hasteward_galera.analyse.standing import Standing
 from hasteward_galera.evidence import Evidence, MemberEvidence
 from hasteward_galera.facts.helpers import (
     RECOVERY_SCRATCH,

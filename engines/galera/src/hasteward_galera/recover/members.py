@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from hasteward import ClusterRef, EngineContext, Known, Reading, Refused, Suggestion, Wait, why_not
-from hasteward_galera.analyse import analyse
+from hasteward_galera.analyse.analysis import analyse
 from hasteward_galera.analyse.components import component_key
 from hasteward_galera.analyse.replication_primary import named_primary
 from hasteward_galera.collect.clusters import member_pods

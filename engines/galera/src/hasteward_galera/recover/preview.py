@@ -7,7 +7,7 @@ from dataclasses import replace
 from functools import partial
 
 from hasteward import ClusterRef, EngineContext, Plan, RestoreOptions, RestoreSource
-from hasteward_galera.analyse import analyse
+from hasteward_galera.analyse.analysis import analyse
 from hasteward_galera.collect.login import require_password
 from hasteward_galera.collect.replication import on_primary
 from hasteward_galera.collect.triage import collect, read_cluster

@@ -15,8 +15,8 @@ from hasteward import (
     Suggestion,
     rounded_size,
 )
-from hasteward_galera.analyse import Analysis, Component
-from hasteward_galera.analyse.components import synced_members
+from hasteward_galera.analyse.analysis import Analysis
+from hasteward_galera.analyse.components import Component, synced_members
 from hasteward_galera.diagnose.login import require_login
 from hasteward_galera.evidence import Evidence
 from hasteward_galera.facts.formatting import listed

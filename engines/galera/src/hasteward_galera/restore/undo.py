@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from hasteward import ClusterRef, EngineContext, KeptData, PutBack, RestoreOptions
-from hasteward_galera.analyse import analyse
+from hasteward_galera.analyse.analysis import analyse
 from hasteward_galera.collect.login import require_password
 from hasteward_galera.collect.replication import on_primary, other_members
 from hasteward_galera.collect.triage import collect, read_cluster

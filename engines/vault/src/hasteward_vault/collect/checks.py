@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from hasteward import Check, CheckStatus, ClusterRef, EngineContext, HastewardError, PodRef
-from hasteward_vault.analyse import analyse, raft_of
+from hasteward_vault.analyse.analysis import analyse
+from hasteward_vault.analyse.leadership import raft_of
 from hasteward_vault.collect.scripts import ask_server
 from hasteward_vault.collect.token import access
 from hasteward_vault.collect.triage import collect

@@ -7,8 +7,8 @@ import math
 import shlex
 
 from hasteward import Absent, ClusterRef, Hint, Known, Remediation, Suggestion, kubectl, with_flags
-from hasteward_vault.analyse import Analysis, status_of
-from hasteward_vault.analyse.leadership import claims_to_lead, is_capturable
+from hasteward_vault.analyse.analysis import Analysis
+from hasteward_vault.analyse.leadership import claims_to_lead, is_capturable, status_of
 from hasteward_vault.evidence import Evidence, MemberEvidence
 
 #: a volume with a smaller share of free space than this is reported as almost full

@@ -6,7 +6,7 @@ import json
 import shlex
 
 from hasteward import Absent, ClusterRef, Hint, Known, kubectl
-from hasteward_vault.analyse import Analysis
+from hasteward_vault.analyse.analysis import Analysis
 from hasteward_vault.analyse.leadership import awaited_pod, is_held_back, is_removed, is_stranded, status_of
 from hasteward_vault.diagnose.advice import cli_command, cli_name, is_full, needs_keys
 from hasteward_vault.evidence import Evidence, MemberEvidence, Status

@@ -18,8 +18,8 @@ from hasteward import (
     size,
     with_flags,
 )
-from hasteward_vault.analyse import Analysis, Question, status_of
-from hasteward_vault.analyse.leadership import crash_loops, is_held_back
+from hasteward_vault.analyse.analysis import Analysis
+from hasteward_vault.analyse.leadership import Question, crash_loops, is_held_back, status_of
 from hasteward_vault.analyse.survival import total_loss
 from hasteward_vault.diagnose.advice import (
     START_ANEW,

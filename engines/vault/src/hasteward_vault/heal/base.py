@@ -25,8 +25,8 @@ from hasteward import (
     Wait,
     Warned,
 )
-from hasteward_vault.analyse import Analysis, analyse, status_of
-from hasteward_vault.analyse.leadership import is_held_back, is_joining, is_removed
+from hasteward_vault.analyse.analysis import Analysis, analyse
+from hasteward_vault.analyse.leadership import is_held_back, is_joining, is_removed, status_of
 from hasteward_vault.collect.triage import collect
 from hasteward_vault.diagnose.advice import cli_command
 from hasteward_vault.diagnose.starts import start_remedy

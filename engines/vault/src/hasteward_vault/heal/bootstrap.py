@@ -23,7 +23,7 @@ from hasteward import (
     capture,
     kubectl,
 )
-from hasteward_vault.analyse import Analysis
+from hasteward_vault.analyse.analysis import Analysis
 from hasteward_vault.analyse.leadership import is_held_back, status_of
 from hasteward_vault.analyse.survival import bootstrap_candidate
 from hasteward_vault.collect.scripts import script

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from hasteward import ClusterRef, EngineContext, Hint, PhaseStarted, RunFailed, Suggestion, Wait, Warned
-from hasteward_vault.analyse import Analysis, analyse, lacks_token, status_of
+from hasteward_vault.analyse.analysis import Analysis, analyse
+from hasteward_vault.analyse.leadership import lacks_token, status_of
 from hasteward_vault.collect.triage import collect
 from hasteward_vault.diagnose.advice import cli_command, needs_keys
 from hasteward_vault.evidence import Evidence

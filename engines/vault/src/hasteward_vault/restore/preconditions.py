@@ -22,7 +22,8 @@ from hasteward import (
     kubectl,
     size,
 )
-from hasteward_vault.analyse import Analysis, Uncertainty, analyse, raft_of, status_of
+from hasteward_vault.analyse.analysis import Analysis, analyse
+from hasteward_vault.analyse.leadership import Uncertainty, raft_of, status_of
 from hasteward_vault.collect.scripts import ask_server
 from hasteward_vault.collect.token import Access, access, require_secret_right
 from hasteward_vault.collect.triage import collect

@@ -31,7 +31,8 @@ from hasteward import (
     end_orphans,
     why_not,
 )
-from hasteward_vault.analyse import Analysis, Uncertainty, analyse, raft_of, status_of
+from hasteward_vault.analyse.analysis import Analysis, analyse
+from hasteward_vault.analyse.leadership import Uncertainty, raft_of, status_of
 from hasteward_vault.collect.scripts import script
 from hasteward_vault.collect.spool import Spool, temporary_spool
 from hasteward_vault.collect.token import Access, access, require_secret_right
