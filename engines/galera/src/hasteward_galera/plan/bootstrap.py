@@ -404,17 +404,20 @@ class _StartPlan:
 
 
 def _helper_checks(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, run: str) -> dict[str, str]:
-    """Return the arguments of a stop by which the repair checks that its helper pods will start.
+    """Return the arguments for the step that stops all servers, which have the helper pods tried beforehand.
 
-    Core checks before the first change. That must not delay a fence against a recovery that may lose data, so
-    then the stop itself checks, behind the fence. With evidence against the operator there is no check: the
-    servers are stopped whatever it would show.
+    The repair needs helper pods once the servers are stopped. Trying them first keeps it from stopping a
+    cluster that it then cannot read. That takes time, so when it is done depends on the operator.
     """
     manifests = _helper_manifests(cluster, evidence, run)
-    if analysis.outage is None or not analysis.hazard:
+    operator_may_lose_data = analysis.outage is not None and bool(analysis.hazard)
+    if not operator_may_lose_data:
+        # Core tries every `MANIFEST` argument before the repair's first change.
         return {f"{MANIFEST} {body['metadata']['name']}": json.dumps(body) for body in manifests}
     if evidence_against_operator(evidence, analysis.verdict):
+        # Its recovery shows signs of harm, so the servers are stopped even if no helper pod can start.
         return {}
+    # Suspending the operator is urgent. So the stop step itself tries `HELPERS`, after the suspension.
     return {HELPERS: json.dumps(manifests)}
 
 
