@@ -15,7 +15,7 @@ CRASHES: Final = 3
 
 
 @dataclass(frozen=True, slots=True)
-class NeedsHelper(Unread):
+class NeedsHelperPod(Unread):
     """A plain triage has not read the files of a stopped member, because only a helper pod can reach them."""
 
 
@@ -521,7 +521,7 @@ class MemberEvidence:
         reading = self.recovered if isinstance(self.files, Known) else self.files
         if not isinstance(reading, Unread) or self.alive:
             return ""
-        was_skipped = isinstance(reading, NeedsHelper | NeedsStop)
+        was_skipped = isinstance(reading, NeedsHelperPod | NeedsStop)
         return "" if was_skipped else reading.reason
 
 

@@ -12,7 +12,7 @@ from hasteward_galera.analyse.analysis import analyse
 from hasteward_galera.analyse.members import cause_of
 from hasteward_galera.analyse.space import fits, is_full
 from hasteward_galera.diagnose.hard_stop import hard_stop_advice
-from hasteward_galera.evidence import ClaimFacts, Evidence, MemberEvidence, NeedsHelper
+from hasteward_galera.evidence import ClaimFacts, Evidence, MemberEvidence, NeedsHelperPod
 from hasteward_galera.plan.repair import repair_plan
 
 from tests.engines.galera.support.galera_evidence import FAILED, NOTHING, member, pod, seen, serving, stopped
@@ -46,7 +46,7 @@ def test_a_member_that_may_have_data_of_its_own_is_not_restarted(third: MemberEv
         {"pod": pod()},
         {"pod": pod(running=False, terminating=True)},
         {"claim": BOUND},
-        {"claim": BOUND, "files": NeedsHelper("--deep reads them through a helper pod")},
+        {"claim": BOUND, "files": NeedsHelperPod("--deep reads them through a helper pod")},
         {"claim": Known(ClaimFacts("Lost", "c", users=("job",)), "api")},
         {"claim": FAILED},
     ],

@@ -25,7 +25,7 @@ from hasteward_galera.evidence import (
     Grastate,
     LastStop,
     MemberEvidence,
-    NeedsHelper,
+    NeedsHelperPod,
     PodFacts,
     Position,
     Recovered,
@@ -361,7 +361,7 @@ def unread(world: World, evidence: Evidence) -> Evidence:
     for node, seen in zip(world.nodes, evidence.members, strict=True):
         # A server that may not open its files does not get to see their damage.
         logs_damage = node.damaged and node.volume != "deny"
-        unread = NeedsHelper("--deep reads them through a helper pod")
+        unread = NeedsHelperPod("--deep reads them through a helper pod")
         by_log = replace(seen, files=unread, recovered=unread, logs_damage=logs_damage)
         members.append(seen if node.up else by_log)
     return replace(evidence, members=tuple(members))

@@ -31,7 +31,7 @@ from hasteward_galera.analyse.standing import DataKind, MemberContents, Standing
 from hasteward_galera.evidence import (
     Evidence,
     MemberEvidence,
-    NeedsHelper,
+    NeedsHelperPod,
     NeedsStop,
     PodFacts,
     ServerFacts,
@@ -127,7 +127,7 @@ def _incomplete_members(evidence: Evidence, decision: AuthorityDecision) -> list
 
 def awaits_deep_read(member: MemberEvidence) -> bool:
     """Tell whether the member's files are unread only because that takes a helper pod or a stopped server."""
-    return isinstance(member.files, NeedsHelper | NeedsStop)
+    return isinstance(member.files, NeedsHelperPod | NeedsStop)
 
 
 def _is_unread_for_outage(member: MemberEvidence) -> bool:

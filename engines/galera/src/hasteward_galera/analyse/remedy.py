@@ -16,7 +16,7 @@ from hasteward_galera.evidence import (
     CRASHES,
     Evidence,
     MemberEvidence,
-    NeedsHelper,
+    NeedsHelperPod,
     NeedsStop,
     PodFacts,
     ServerFacts,
@@ -221,6 +221,6 @@ def _remedy_without_choice(member: MemberEvidence, decision: AuthorityDecision, 
     if standing is Standing.IN and decision.authority is Authority.PROVABLE:
         advice = f"to start the cluster from it nevertheless: --promote {member.ordinal} --force"
         return Remedy(Remediation.NONE, f"{start.reason}; {advice}")
-    if standing is Standing.UNKNOWN and isinstance(member.files, NeedsHelper | NeedsStop):
+    if standing is Standing.UNKNOWN and isinstance(member.files, NeedsHelperPod | NeedsStop):
         return Remedy(Remediation.NONE)  # a repair reads its data first
     return Remedy(Remediation.NONE, "there is no Primary component to join")

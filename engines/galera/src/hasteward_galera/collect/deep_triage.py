@@ -38,7 +38,7 @@ from hasteward_galera.evidence import (
     ClusterFacts,
     Evidence,
     MemberEvidence,
-    NeedsHelper,
+    NeedsHelperPod,
     NeedsStop,
     PodFacts,
     Recovered,
@@ -130,7 +130,7 @@ def _why_unreadable(
     if claim.phase != "Bound":
         return Unread(f"its PVC is {claim.phase}")
     if context.depth < Depth.DEEP:
-        return NeedsHelper("--deep reads them through a helper pod")
+        return NeedsHelperPod("--deep reads them through a helper pod")
     if not facts.image:
         return Unread("the MariaDB has no image for a helper pod")
     return None

@@ -25,7 +25,7 @@ from hasteward_galera.diagnose.commands import (
     repair_command,
     repair_command_for,
 )
-from hasteward_galera.evidence import ClaimFacts, Evidence, MemberEvidence, NeedsHelper
+from hasteward_galera.evidence import ClaimFacts, Evidence, MemberEvidence, NeedsHelperPod
 from hasteward_galera.facts.formatting import size_of
 from hasteward_galera.resources import claim_of
 from hasteward_sql import doubled
@@ -99,7 +99,7 @@ def _is_unmeasured(evidence: Evidence, member: MemberEvidence) -> bool:
 
     That is worth knowing before the PVC is enlarged, because it can never be made smaller again.
     """
-    if not isinstance(member.files, NeedsHelper):
+    if not isinstance(member.files, NeedsHelperPod):
         return False
     volumes = [member.volume] + [peer.volume for peer in _serving_peers(evidence, member)]
     return any(not isinstance(volume, Known) or volume.value.data is None for volume in volumes)
@@ -112,7 +112,7 @@ def _reseed_command(
     if server_of(member) is not None or not analysis.verdict.components:
         return ""
     # Only its files show whether a repair may overwrite it.
-    unread = isinstance(member.files, NeedsHelper)
+    unread = isinstance(member.files, NeedsHelperPod)
     if unread and any(would_fit(member, donor) for donor in _serving_peers(evidence, member)):
         return deep_triage_command(cluster)
     return repair_command_for(cluster, analysis, member.name)
