@@ -109,8 +109,8 @@ def test_with_the_majority_lost_for_good_a_survivor_goes_on_by_force_and_the_oth
     (kept,) = (s for s in store.listed if s.path == f"vault/bao/{ordinal}-raft-data.tar")
     with tarfile.open(fileobj=io.BytesIO(store.files[kept.id])) as tar:
         assert {"vault.db", "raft/raft.db"} <= set(tar.getnames())
-    report = bao.until(lambda found: found.healthy, seconds=120)
-    assert report.details["quorum"]["reached"] == 3
+    # The repair does not wait for a member that starts after the plan. That is healthy before it votes.
+    bao.until(lambda found: found.healthy and found.details["quorum"]["reached"] == 3, seconds=120)
     assert bao.get("committed", leader) == "yes"
 
 
