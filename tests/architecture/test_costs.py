@@ -10,7 +10,7 @@ import costs
 import pytest
 from costs import ALWAYS, QUICK, UNPLACED, WEEKLY, Cost
 from parts import Part
-from record_costs import measured_costs
+from record_costs import measured_costs, must_be_updated
 from stopwatch import Case
 
 
@@ -23,7 +23,7 @@ def test_every_part_of_the_suite_is_within_its_budget() -> None:
 @pytest.mark.always
 @pytest.mark.full_setup
 @pytest.mark.skipif("config.option.stopwatch", reason="the costs are being updated")
-def test_every_test_is_recorded_in_the_part_that_its_cost_and_marks_demand(root: Path) -> None:
+def test_every_dear_test_is_recorded_in_the_part_that_its_cost_and_marks_demand(root: Path) -> None:
     argv = [sys.executable, "tests/support/record_costs.py", "--check"]
 
     check = subprocess.run(argv, cwd=root, capture_output=True, text=True, check=False)
@@ -38,6 +38,27 @@ def test_a_damaged_line_of_the_costs_is_named(tmp_path: Path, line: str) -> None
 
     with pytest.raises(ValueError, match="line 4 of"):
         costs.read(file)
+
+
+def test_only_dear_tests_need_a_row_and_only_theirs_must_go_with_them() -> None:
+    rows = [Cost("gone_cheap", QUICK, 0, 0), Cost("gone_dear", "1", 60, 0), Cost("now_short", WEEKLY)]
+    rows.append(Cost("now_long", QUICK, 0, 0))
+    marks = {"cheap": set(), "long": {"long", "servers"}, "dear": {"servers"}, "now_short": set()}
+    marks["now_long"] = {"long"}
+    updated = [Cost("long", WEEKLY), Cost("now_long", WEEKLY)]
+
+    outdated = must_be_updated({cost.test: cost for cost in rows}, updated, marks)
+
+    assert outdated == {"dear", "gone_dear", "now_long", "now_short"}
+
+
+def test_a_test_without_a_row_runs_with_the_cheap_tests_that_import_its_file() -> None:
+    rows = [Cost("cheap.py::old", QUICK), Cost("cheap.py::dear", "1"), Cost("dear.py::old", "1")]
+    part = Part(QUICK, {cost.test: cost for cost in rows})
+
+    parts = [part.part_of_new(f"{file}::new") for file in ("cheap.py", "new.py", "dear.py")]
+
+    assert parts == [QUICK, QUICK, ALWAYS]
 
 
 def test_the_rising_number_comes_round_to_every_shard() -> None:

@@ -112,6 +112,11 @@ def over_budget(costs: Iterable[Cost]) -> dict[str, float]:
     }
 
 
+def needs_row(marks: set[str]) -> bool:
+    """Return whether a test with these marks must be timed. Any other runs as a cheap test until it is."""
+    return "long" not in marks and not marks.isdisjoint({"smoke", "always", *_MAY_NEED_FULL_SETUP})
+
+
 def place(costs: Iterable[Cost], marks: Mapping[str, set[str]]) -> list[Cost]:
     """Give each test its part. A test leaves its shard only for a mark, or if the shard is over budget."""
     parts = by_part(replace(cost, part=_part_by_rule(cost, marks[cost.test])) for cost in costs)

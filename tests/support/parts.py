@@ -23,7 +23,12 @@ class Part:
         self.name = name
         self._recorded = recorded
         own_files = {cost.file for cost in recorded.values() if cost.part == name}
-        self._other_files = {cost.file for cost in recorded.values()} - own_files
+        files = {cost.file for cost in recorded.values()}
+        #: `make test` does not import these, so their new tests run with `always`
+        self._dear_files = files - {cost.file for cost in recorded.values() if cost.part == QUICK}
+        if name == ALWAYS:
+            own_files |= self._dear_files
+        self._other_files = files - own_files
 
     def pytest_report_header(self) -> str:
         return f"part: {self.name}"
@@ -42,20 +47,23 @@ class Part:
     def pytest_runtest_makereport(
         self, item: pytest.Item
     ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-        """With `--strict-skips`, fail a skipped test that ran when it was timed. No other part runs it."""
+        """With `--strict-skips`, fail a skipped test, unless it was skipped when timed. No other part has it."""
         report = yield
         cost = self._recorded.get(costs.function_of(item.nodeid))
-        was_timed = cost is not None and cost.seconds is not None
-        if item.config.option.strict_skips and report.skipped and was_timed:
+        must_run = cost is None or cost.seconds is not None
+        if item.config.option.strict_skips and report.skipped and must_run:
             report.outcome = "failed"
             report.longrepr = f"{report.longrepr}\nmark this test `full_setup`, and run `make costs`"
         return report
+
+    def part_of_new(self, node_id: str) -> str:
+        """Return the part that runs a test without a row. Such a test counts as cheap."""
+        return ALWAYS if node_id.partition("::")[0] in self._dear_files else QUICK
 
     def _includes(self, item: pytest.Item) -> bool:
         if item.get_closest_marker("long"):
             return False
         cost = self._recorded.get(costs.function_of(item.nodeid))
         if cost is None or cost.part == WEEKLY:
-            # Until it has a cost, a test runs with the quick tests of its file, or in a file that is new.
-            return self.name in {UNPLACED, QUICK}
+            return self.name in {UNPLACED, self.part_of_new(item.nodeid)}
         return cost.part == self.name

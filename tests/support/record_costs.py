@@ -82,6 +82,21 @@ def updated_costs(recorded: Mapping[str, Cost], inventory: Inventory, runs: Iter
     return costs.place(known.values(), inventory.marks)
 
 
+def must_be_updated(
+    recorded: Mapping[str, Cost], updated: Iterable[Cost], marks: Mapping[str, set[str]]
+) -> set[str]:
+    """Return the tests whose row is missing or wrong. Cheap and long tests may come and go without one."""
+    missing = {test for test in marks if test not in recorded and costs.needs_row(marks[test])}
+    misplaced = {cost.test for cost in updated if recorded.get(cost.test, cost) != cost}
+    no_longer_long = {
+        test
+        for test in marks.keys() & recorded
+        if recorded[test].part == costs.WEEKLY and "long" not in marks[test]
+    }
+    gone = {test for test in recorded.keys() - marks if recorded[test].part.isdigit()}
+    return missing | misplaced | no_longer_long | gone
+
+
 def print_parts(tests: Iterable[Cost]) -> None:
     for part, members in sorted(costs.by_part(tests).items()):
         estimate = "" if part == costs.WEEKLY else f"{costs.minutes(members):6.1f} minutes"
@@ -106,7 +121,7 @@ def main() -> int:
     updated = updated_costs(recorded, inventory, arguments.runs)
     outdated = inventory.marks.keys() - {cost.test for cost in updated}
     if arguments.check:
-        outdated |= {cost.test for cost in set(updated) ^ set(recorded.values())}
+        outdated = must_be_updated(recorded, updated, inventory.marks)
     else:
         costs.write(updated)
         print_parts(updated)
