@@ -10,6 +10,8 @@ from contextlib import contextmanager
 from dataclasses import replace
 from datetime import datetime, timedelta
 
+from made_engines import made_engine
+
 from hasteward import ClusterRef, Gap, HastewardError, Selection
 from hasteward.domain.backups.naming import Naming
 from hasteward.domain.backups.retention_policy import Policy
@@ -74,7 +76,7 @@ _HOOKS = SimulatedEngine()
 @functools.cache
 def _engine() -> Engine:
     """All sites share one engine and one context, because they take longer to make than a life to play."""
-    return Engine(_HOOKS.info(), _HOOKS, frozenset({"identify", "logs", "later_commits"}))
+    return made_engine(_HOOKS.info(), _HOOKS, frozenset({"identify", "logs", "later_commits"}))
 
 
 @functools.cache

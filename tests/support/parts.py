@@ -47,7 +47,7 @@ class Part:
     def pytest_runtest_makereport(
         self, item: pytest.Item
     ) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-        """With `--strict-skips`, fail a skipped test, unless it was skipped when timed. No other part has it."""
+        """With `--strict-skips`, fail a test that is not recorded as skipped. No other part runs it."""
         report = yield
         cost = self._recorded.get(costs.function_of(item.nodeid))
         must_run = cost is None or cost.seconds is not None

@@ -29,6 +29,11 @@ INTRODUCTIONS = {
     ),
     "Types that these refer to": "They occur in the signatures above, but this module does not export them.",
 }
+#: The other methods of these classes are for hasteward itself.
+ONLY_METHODS = {
+    "hasteward.plugins.registry.Plugins": {"collect", "engine", "require"},
+    "hasteward.plugins.engine.Engine": {"supports", "require"},
+}
 WIDTH = 80
 CONTRACT = "hasteward_kit.contract"
 
@@ -137,6 +142,8 @@ def _section(definition: Definition, links: Links) -> Iterator[str]:
     yield re.sub(r"\b(Engine|Observer|Plugin)Hooks\b", r"\1Spec", declaration(body))
     yield links.prose(_sentence(definition.doc), definition)
     for member in body.members():
+        if member.name not in ONLY_METHODS.get(definition.path, {member.name}):
+            continue
         if member.kind == "function" and member.doc and not member.is_decorated("hookspec", "hookimpl"):
             signature = _signature(member, width=1000).removeprefix(member.name).removeprefix(": ")
             text = f"**`{member.name}`** `{signature}`\n\n{links.prose(member.doc, definition)}"

@@ -1,4 +1,4 @@
-"""The spelling of commands for login shells. `adapters/host/test_prefixes.py` gives them to real ones."""
+"""The spelling of commands for login shells. `plugins/via/test_prefixes.py` gives them to real ones."""
 
 from __future__ import annotations
 
