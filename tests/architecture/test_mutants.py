@@ -38,22 +38,37 @@ pytestmark = pytest.mark.timeout(3000)
 
 #: files without a function have no mutants
 MUTATED_CORE = [file for file in CORE if "def " in file.read_text(encoding="utf-8")]
+RECOVERY = [
+    "core/domain/recovery",
+    "core/pipelines/snapshots",
+    "plugins/hosts/first_config/test_live_losses.py",
+    "plugins/pitr/domain",
+    "plugins/pitr/logs/test_breaks.py",
+    "plugins/pitr/logs/test_recovering.py",
+]
+DOMAIN = [
+    "core/domain",
+    "plugins/commands/test_removals.py",
+    "plugins/kit/domain",
+    "plugins/kubernetes/domain",
+    "plugins/pitr/domain",
+    "plugins/restic/test_free_space.py",
+    "plugins/via/test_prefix_faults.py",
+]
 #: The tests of these modules, below tests. Those of any other module PATH/NAME.py are PATH/test_NAME.py.
 TESTS = {
-    "hasteward.domain.backups.history": ["core/domain", "plugins/commands/fleet/test_rules.py"],
+    "hasteward.domain.backups.history": [*DOMAIN, "plugins/commands/fleet/test_rules.py"],
     "hasteward.domain.backups.loss*": ["core/pipelines/backup"],
     "hasteward.domain.backups.expected_losses": ["core/pipelines/backup"],
     "hasteward.domain.backups.queues": ["core/pipelines/backup/test_queues.py"],
     "hasteward.domain.backups.successors": ["core/pipelines/backup"],
-    "hasteward.domain.recovery.*": [
-        "core/domain/recovery",
-        "core/pipelines/snapshots",
-        "plugins/pitr/logs/test_breaks.py",
-        "plugins/pitr/logs/test_recovering.py",
-    ],
+    "hasteward.domain.recovery.*": RECOVERY,
+    "hasteward_pitr.domain.*": RECOVERY,
+    "hasteward_hosts.first_config.live_losses": RECOVERY,
     "hasteward.domain.snapshots.lost_data": ["core/pipelines/backup"],
-    "hasteward.domain.snapshots.pins": ["core/domain", "core/pipelines/backup/test_recurring_losses.py"],
-    "hasteward.domain.*": ["core/domain"],
+    "hasteward.domain.snapshots.pins": [*DOMAIN, "core/pipelines/backup/test_recurring_losses.py"],
+    "hasteward.domain.*": DOMAIN,
+    "hasteward_k*.domain.*": DOMAIN,
     "hasteward.streams.proof": [
         "core/streams/test_proof.py",
         "plugins/kit/streams/test_parts.py",
