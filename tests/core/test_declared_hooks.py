@@ -132,12 +132,3 @@ def test_a_wrapper_is_refused(style: str) -> None:
     plugin = SimpleNamespace(before_run=hookimpl(**{style: True})(before_run))
 
     assert "before_run() is marked as a wrapper" in reasons(loaded(wrapping=plugin))["wrapping"]
-
-
-def test_an_engine_loads_while_the_plugin_that_declares_its_hook_is_disabled(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    monkeypatch.setenv("HASTEWARD_DISABLE_PLUGINS", "pitr")
-    engine = SimpleNamespace(info=Sized().info, logs=hookimpl(lambda: None))
-
-    assert list(loaded(sized=engine).engines) == ["sized"]

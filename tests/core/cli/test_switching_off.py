@@ -251,26 +251,33 @@ def test_a_guard_of_our_own_is_not_lost_with_its_plugin(
 
 @pytest.mark.parametrize("words", [BACKUP, ("restore", *CLUSTER, *STORE, "--yes")], ids=["backup", "restore"])
 @pytest.mark.parametrize("plugin", ["kubernetes", "inference"])
-@pytest.mark.parametrize("is_damaged", [False, True], ids=["off", "damaged"])
 def test_a_run_refuses_without_its_lock_or_the_tables_of_its_cluster(
-    cli: Any, monkeypatch: pytest.MonkeyPatch, words: tuple[str, ...], plugin: str, is_damaged: bool
+    cli: Any, monkeypatch: pytest.MonkeyPatch, words: tuple[str, ...], plugin: str
 ) -> None:
     assert cli(*BACKUP).code == 0
     before = (cli.repository.snapshots(), cli.machine.picture())
-    if is_damaged:
-        entries = [
-            BuiltInEntryPoint(f"hasteward_commands.deleted.{plugin}") if entry.name == plugin else entry
-            for entry in bundle().entry_points
-        ]
-        monkeypatch.setattr(registry, "bundle", lambda: Bundle(tuple(entries)))
-    else:
-        monkeypatch.setenv("HASTEWARD_DISABLE_PLUGINS", plugin)
+    entries = [
+        BuiltInEntryPoint(f"hasteward_commands.deleted.{plugin}") if entry.name == plugin else entry
+        for entry in bundle().entry_points
+    ]
+    monkeypatch.setattr(registry, "bundle", lambda: Bundle(tuple(entries)))
 
     (error,) = cli(*words, "--output=json").envelope["errors"]
 
-    assert error["code"] == ("plugin.broken" if is_damaged else "plugin.disabled")
-    assert f"needs the plugin {plugin}," in error["message"]
+    assert error["code"] == "plugin.broken"
+    assert f"needs the plugin {plugin}, which cannot be loaded" in error["message"]
     assert (cli.repository.snapshots(), cli.machine.picture()) == before
+
+
+def test_switching_off_a_namesake_leaves_an_essential_plugin_on(cli: Any, switch_off: Setter) -> None:
+    switch_off("monitoring")
+    assert cli(*BACKUP).code == 3
+    cli.entries.append(Entry("monitoring", PLUGIN_GROUP, SimpleNamespace()))
+
+    plugins = cli("plugins", "--output=json").data
+
+    assert [plugin["kind"] for plugin in plugins["plugins"] if plugin["name"] == "monitoring"] == ["built-in"]
+    assert plugins["switchedOff"] == ["monitoring"]
 
 
 @pytest.fixture

@@ -68,7 +68,7 @@ def namespace_of(access: Access) -> str:
 
 def has_kubernetes() -> bool:
     """Return whether this process runs in a pod or has a kubeconfig, and has the client to use it."""
-    return not built_in().is_off("kubernetes") and _clients().is_available()
+    return _clients().is_available()
 
 
 def processes() -> Host:

@@ -1,7 +1,8 @@
 """Find the plugins that come with hasteward.
 
 A search for entry points takes longer than a quick command. So each bundled project lists its plugins in its
-file ``plugins.txt``, and core knows only the names of the projects.
+file ``plugins.txt``, and core knows only the names of the projects. A line there has a number that orders the
+plugins, the module, and the word ``essential`` if the plugin cannot be switched off.
 """
 
 from __future__ import annotations
@@ -27,6 +28,7 @@ class BuiltInEntryPoint:
     """The `EntryPoint` of a built-in plugin. `value` is the full name of its module."""
 
     value: str
+    is_essential: bool = False
     group = PLUGIN_GROUP
 
     @property
@@ -60,24 +62,25 @@ class Bundle:
 @functools.cache
 def bundle() -> Bundle:
     """Read the lists of all bundled projects, without importing anything of them."""
-    numbered: list[tuple[int, str]] = []
+    numbered: list[tuple[int, BuiltInEntryPoint]] = []
     damaged = []
     for project in (*ESSENTIAL_PROJECTS, *OPTIONAL_PROJECTS):
         try:
             numbered += _listed_plugins(f"hasteward_{project}")
         except (ImportError, OSError, ValueError) as error:
             damaged.append((project, f"{type(error).__name__}: {error}"))
-    return Bundle(tuple(BuiltInEntryPoint(module) for _, module in sorted(numbered)), tuple(damaged))
+    numbered.sort(key=lambda row: row[0])
+    return Bundle(tuple(entry for _, entry in numbered), tuple(damaged))
 
 
-def _listed_plugins(package: str) -> list[tuple[int, str]]:
-    """Return the number and the module of each plugin in the package's list."""
+def _listed_plugins(package: str) -> list[tuple[int, BuiltInEntryPoint]]:
+    """Return the number and the entry point of each plugin in the package's list."""
     spec = importlib.util.find_spec(package)
     if spec is None or spec.origin is None:
         raise ModuleNotFoundError(f"No module named {package!r}")
     lines = Path(spec.origin).with_name("plugins.txt").read_text(encoding="utf-8").splitlines()
     rows = [line.split() for line in lines if line and not line.startswith("#")]
-    return [(int(number), module) for number, module in rows]
+    return [(int(number), BuiltInEntryPoint(module, "essential" in marks)) for number, module, *marks in rows]
 
 
 @functools.cache

@@ -58,6 +58,8 @@ def plugin_and_group_names(entry: EntryPoint) -> set[str]:
 
     Only optional built-in plugins have one. ``hasteward_operator.policies`` is in the group ``operator``.
     """
+    if isinstance(entry, BuiltInEntryPoint) and entry.is_essential:
+        return set()
     if isinstance(entry, BuiltInEntryPoint) and entry.project in OPTIONAL_PROJECTS:
         return {entry.name, entry.project}
     return {entry.name.lower()}

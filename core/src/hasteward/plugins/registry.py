@@ -222,10 +222,7 @@ def _load_built_in(plugins: Bundle, disabled: frozenset[str]) -> Plugins:
 
 @functools.cache
 def _bundled_hooks() -> Declarations:
-    """Return the hooks of core and of the essential projects, each of which declares them in its package.
-
-    They exist even while that plugin is switched off, so that those who implement them still load.
-    """
+    """Return the hooks of core and of the essential projects, each of which declares them in its package."""
     packages = [BuiltInEntryPoint(f"hasteward_{project}") for project in ESSENTIAL_PROJECTS]
     return _import_all(packages, CORE_HOOKS).declared
 
