@@ -279,7 +279,7 @@ def test_what_kubectl_refuses_we_refuse_and_quote_no_secret(
     assert "hunter2" not in caught.value.message
 
 
-@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le"])
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"])
 def test_a_file_as_windows_saves_it_is_read(
     folder: tuple[Folder, CredentialRecorder, CredentialRecorder], encoding: str
 ) -> None:

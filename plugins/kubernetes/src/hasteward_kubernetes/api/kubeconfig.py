@@ -14,11 +14,11 @@ from pathlib import Path
 from typing import Any
 
 from hasteward.domain.errors import InvalidInput
+from hasteward.domain.text import NotText, text_of
 
 DEFAULT = "~/.kube/config"
 _MAX_DEPTH = 100
 _TRUE = frozenset({"true", "yes", "on", "y"})
-_BYTE_ORDER_MARKS = ((b"\xff\xfe\x00\x00", "utf-32"), (b"\xff\xfe", "utf-16"), (b"\xfe\xff", "utf-16"))
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,7 +93,7 @@ def read(paths: Iterable[Path]) -> MergedKubeconfig:
     """Read and merge the files. Raises InvalidInput, without quoting their content."""
     merged = MergedKubeconfig()
     for file in paths:
-        content = parse_kubeconfig(file, text_of(file))
+        content = parse_kubeconfig(file, read_text(file))
         merged.current = merged.current or str(content.get("current-context") or "")
         for kind, entries in (
             ("context", merged.contexts),
@@ -213,30 +213,14 @@ def _describe_yaml_error(text: str, error: Exception) -> str:
     return f"line {mark.line + 1} is not YAML"
 
 
-def text_of(file: Path) -> str:
+def read_text(file: Path) -> str:
     """Read the text of a kubeconfig, in any encoding that kubectl accepts. Raises InvalidInput."""
     try:
-        data = file.read_bytes()
+        return text_of(file.read_bytes())
     except OSError as error:
         raise kubeconfig_error(file, str(error.strerror)) from error
-    encoding = _detect_encoding(data)
-    try:
-        return data.decode(encoding)
-    except UnicodeDecodeError as error:
-        line = data[: error.start].count(b"\n") + 1
-        raise kubeconfig_error(
-            file, f"line {line} is not text in {encoding.removesuffix('-sig').upper()}"
-        ) from None
-
-
-def _detect_encoding(data: bytes) -> str:
-    for mark, encoding in _BYTE_ORDER_MARKS:
-        if data.startswith(mark):
-            return encoding
-    if b"\0" in data[:4]:
-        # UTF-16 without a byte order mark
-        return "utf-16-le" if data[1:2] == b"\0" else "utf-16-be"
-    return "utf-8-sig"
+    except NotText as error:
+        raise kubeconfig_error(file, f"line {error.line} is not text in UTF-8") from None
 
 
 def default_namespace(kubeconfig: Path | None, context: str | None) -> str:

@@ -18,7 +18,7 @@ from hasteward_kubernetes.api.kubeconfig import (
     KubeconfigEntry,
     kubeconfig_error,
     parse_kubeconfig,
-    text_of,
+    read_text,
 )
 
 #: tokens that need neither quotes nor escapes
@@ -32,7 +32,7 @@ def save(user: KubeconfigEntry, tokens: Mapping[str, str]) -> None:
 
     The file is replaced atomically if possible, and otherwise overwritten in place.
     """
-    text = text_of(user.file)
+    text = read_text(user.file)
     try:
         for key, token in tokens.items():
             text = _with_token(text, user.name, key, token)
