@@ -175,7 +175,7 @@ def _parse_toml(file: ConfigFile) -> dict[str, object]:
     try:
         document = tomllib.loads(file.text)
     except tomllib.TOMLDecodeError as error:
-        where, why, cure = explain_toml_error(file.text, str(error))
+        where, why, cure = explain_toml_error(error)
         raise InvalidInput(
             f"the configuration file {file.path} is not TOML: {where}: {why}", hint=cure, code="config.broken"
         ) from None
@@ -260,19 +260,25 @@ def require_in_file(setting: Setting, path: Path | None) -> None:
 def line_of(text: str, keys: Sequence[str]) -> int:
     """Return the line of the TOML `text` at which a key such as ``("clusters", "shop", "via")`` begins.
 
-    `tomllib` reports no positions. So this parses the first line, the first two, and so on, until the result
-    contains the key.
+    Neither `tomllib` nor tomlkit keeps the positions of keys. So this parses one statement after the other,
+    each below the header of its table, until the result contains the key.
     """
-    lines = text.replace("\r\n", "\n").split("\n")
+    header = ""
+    statement = ""
     statement_start = 1
-    for count in range(1, len(lines) + 1):
+    for number, line in enumerate(text.split("\n"), 1):
+        statement += line + "\n"
+        is_header = statement.lstrip().startswith("[")
         try:
-            document = tomllib.loads("\n".join(lines[:count]))
+            document = tomllib.loads(statement if is_header else header + statement)
         except tomllib.TOMLDecodeError:
             continue  # in the middle of a value
         if _has_key_path(document, keys):
             return statement_start
-        statement_start = count + 1
+        if is_header:
+            header = statement
+        statement = ""
+        statement_start = number + 1
     raise KeyError(".".join(keys))
 
 

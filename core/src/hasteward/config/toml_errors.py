@@ -7,28 +7,27 @@ from __future__ import annotations
 
 import re
 import unicodedata
+from tomllib import TOMLDecodeError
 
-_PLACE = re.compile(r"\(at line (\d+), column (\d+)\)")
 #: ``cluster = box``, ``cluster: box``, ``cluster box``
 _SETTING = re.compile(r"\s*([A-Za-z][\w-]*)\s*([=:]?)\s*(.*)")
 _CURLY = re.compile("[\u2018-\u201f\u00ab\u00bb]")
 _BOOLEANS = {"true": "true", "yes": "true", "on": "true", "false": "false", "no": "false", "off": "false"}
 
 
-def explain_toml_error(text: str, problem: str) -> tuple[str, str, str]:
-    """Return the place, the reason and the correction for `problem`, the error of `tomllib` about `text`."""
-    lines = text.replace("\r\n", "\n").split("\n")  # as TOML counts them
-    place = _PLACE.search(problem)
-    number = int(place[1]) if place else _last_with_text(lines)
+def explain_toml_error(error: TOMLDecodeError) -> tuple[str, str, str]:
+    """Return the place, the reason and the correction for an error of `tomllib`."""
+    lines = error.doc.split("\n")
+    ends_too_early = error.pos >= len(error.doc)
+    number = _last_with_text(lines) if ends_too_early else error.lineno
     where = f"line {number}"
-    if "overwrite" in problem:
+    if "overwrite" in error.msg:
         return where, "it sets something that is already set", "keep one of the lines"
-    line = lines[min(number, len(lines)) - 1]
+    line = lines[number - 1]
     with_column = where
-    if place:
-        column = int(place[2])
-        with_column = f"{where}, column {column}"
-        if explanation := _explain_invisible(line[column - 1 : column]):
+    if not ends_too_early:
+        with_column = f"{where}, column {error.colno}"
+        if explanation := _explain_invisible(line[error.colno - 1 : error.colno]):
             return with_column, *explanation
     if line.startswith("```"):
         return where, "it is a code fence of Markdown", "remove the lines with backticks"
