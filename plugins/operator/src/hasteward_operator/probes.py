@@ -4,16 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from http import HTTPStatus
+from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
 from hasteward.ports.context import Clock
-from hasteward_monitoring.scheduling.http import Response, Route
+from hasteward_monitoring.scheduling.http import plain_text
 from hasteward_operator.watch.cached_client import CachedClient
 
 #: the liveness probe fails after this time without a response of the API server; up to 90 s is normal
 _MAX_SILENCE_SECONDS = 300.0
 
 
-def probes(client: CachedClient, clock: Clock) -> Mapping[str, Route]:
+def probes(client: CachedClient, clock: Clock) -> Mapping[str, WSGIApplication]:
     """Return the routes of the liveness and the readiness probe.
 
     ``/healthz`` fails if the API server does not respond, and ``/readyz`` until all objects were listed.
@@ -31,12 +32,12 @@ def probes(client: CachedClient, clock: Clock) -> Mapping[str, Route]:
     return {"/healthz": _probe(health), "/readyz": _probe(readiness)}
 
 
-def _probe(problem: Callable[[], str]) -> Route:
+def _probe(problem: Callable[[], str]) -> WSGIApplication:
     """Return a route that responds with 200 if `problem` returns "", and otherwise with 503 and the text."""
 
-    def respond(_accept: str) -> Response:
+    def respond(_environ: WSGIEnvironment, start_response: StartResponse) -> list[bytes]:
         text = problem()
         status = HTTPStatus.SERVICE_UNAVAILABLE if text else HTTPStatus.OK
-        return Response(f"{text or 'ok'}\n".encode(errors="replace"), status)
+        return plain_text(start_response, status, text or "ok")
 
     return respond

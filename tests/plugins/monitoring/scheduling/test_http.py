@@ -86,6 +86,13 @@ def test_metrics_have_the_requested_format(site: Site, coding: str, accept: str)
     assert text.endswith("# EOF\n") == bool(accept)
 
 
+@pytest.mark.parametrize("path", ["/metrics", "/healthz"])
+def test_a_response_has_its_length_and_no_version_of_the_server(site: Site, path: str) -> None:
+    with urllib.request.urlopen(f"http://127.0.0.1:{site.listener.port}{path}", timeout=5) as answer:
+        assert answer.headers.get_all("Server") == ["hasteward"]
+        assert answer.headers["Content-Length"] == str(len(answer.read()))
+
+
 def test_other_paths_do_not_exist(site: Site) -> None:
     assert site.get("/../etc/passwd") == (404, "not found\n")
 

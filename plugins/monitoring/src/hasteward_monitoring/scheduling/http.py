@@ -2,45 +2,32 @@
 
 from __future__ import annotations
 
-import gzip
+import io
 import socket
 import socketserver
 import threading
-from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from collections.abc import Iterable, Mapping
 from http import HTTPStatus
-from http.server import BaseHTTPRequestHandler
-from typing import ClassVar
+from typing import Any
+from wsgiref.simple_server import WSGIRequestHandler, WSGIServer
+from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
-from prometheus_client import CollectorRegistry
-from prometheus_client.exposition import choose_encoder
+from prometheus_client import CollectorRegistry, make_wsgi_app
 
 from hasteward.domain.errors import DependencyError
 
 _CLIENT_TIMEOUT_SECONDS = 10.0
 
 
-@dataclass(frozen=True, slots=True)
-class Response:
-    """An HTTP response."""
-
-    body: bytes
-    status: HTTPStatus = HTTPStatus.OK
-    content_type: str = "text/plain; charset=utf-8"
-
-
-#: called with the Accept header of a request
-Route = Callable[[str], Response]
-
-
-def metrics(registry: CollectorRegistry) -> Route:
+def metrics(registry: CollectorRegistry) -> WSGIApplication:
     """Return a route that serves all metrics of the registry, in the format that the client prefers."""
+    return make_wsgi_app(registry)
 
-    def respond(accept: str) -> Response:
-        encode, content_type = choose_encoder(accept)
-        return Response(encode(registry), content_type=content_type)
 
-    return respond
+def plain_text(start_response: StartResponse, status: HTTPStatus, line: str) -> list[bytes]:
+    """Start a response that is one line of text, and return its body."""
+    start_response(f"{status.value} {status.phrase}", [("Content-Type", "text/plain; charset=utf-8")])
+    return [f"{line}\n".encode(errors="replace")]
 
 
 class Listener:
@@ -49,10 +36,8 @@ class Listener:
     An empty `host` means all addresses. Port 0 picks a free port.
     """
 
-    def __init__(self, port: int, routes: Mapping[str, Route], *, host: str = "") -> None:
-        # The server creates a handler for each connection, so the routes have to be a class attribute.
-        handler_class = type("Handler", (_Handler,), {"routes": dict(routes)})
-        self._server = _Server(_listening_socket(host, port), handler_class)
+    def __init__(self, port: int, routes: Mapping[str, WSGIApplication], *, host: str = "") -> None:
+        self._server = _Server(_listening_socket(host, port), routes)
         self.port = int(self._server.socket.getsockname()[1])
         self._thread = threading.Thread(
             target=self._server.serve_forever, name=f"http {self.port}", daemon=True
@@ -80,49 +65,48 @@ def _listening_socket(host: str, port: int) -> socket.socket:
         ) from error
 
 
-class _Server(socketserver.ThreadingTCPServer):
-    """A threaded server on a given socket. Unlike `http.server`, it does not look up its own host name."""
+class _Server(socketserver.ThreadingMixIn, WSGIServer):
+    """A threaded server on a given socket. Unlike its base class, it does not look up its own host name."""
 
     daemon_threads = True
     block_on_close = False
 
-    def __init__(self, listening: socket.socket, handler: type[BaseHTTPRequestHandler]) -> None:
+    def __init__(self, listening: socket.socket, routes: Mapping[str, WSGIApplication]) -> None:
         """Serve on the open socket `listening`, in place of the socket that the base class creates."""
-        super().__init__(listening.getsockname(), handler, bind_and_activate=False)
+        super().__init__(listening.getsockname(), _Handler, bind_and_activate=False)
         self.socket.close()
         self.socket = listening
+        self.server_name, self.server_port = listening.getsockname()[:2]
+        self.setup_environ()
+        self._routes = routes
+        self.set_app(self._respond)
+
+    def _respond(self, environ: WSGIEnvironment, start_response: StartResponse) -> Iterable[bytes]:
+        def start(status: str, headers: list[tuple[str, str]], exc_info: Any = None) -> Any:
+            # The default has version numbers, which could help attackers.
+            return start_response(status, [*headers, ("Server", "hasteward")], exc_info)
+
+        route = self._routes.get(environ["PATH_INFO"])
+        if route is None:
+            return plain_text(start, HTTPStatus.NOT_FOUND, "not found")
+        return route(environ, start)
 
     def handle_error(self, request: object, client_address: object) -> None:
         """Ignore clients that close the connection."""
 
 
-class _Handler(BaseHTTPRequestHandler):
+class _Handler(WSGIRequestHandler):
     """Handles one connection."""
 
-    routes: ClassVar[Mapping[str, Route]] = {}
-    protocol_version = "HTTP/1.1"
     timeout = _CLIENT_TIMEOUT_SECONDS
 
-    def do_GET(self) -> None:
-        """Send the response of the path's route, compressed if the client accepts gzip, or else a 404."""
-        route = self.routes.get(self.path.partition("?")[0])
-        if route is None:
-            response = Response(b"not found\n", HTTPStatus.NOT_FOUND)
-        else:
-            response = route(self.headers.get("Accept", ""))
-        body = response.body
-        self.send_response(response.status)
-        self.send_header("Content-Type", response.content_type)
-        if "gzip" in self.headers.get("Accept-Encoding", "") and route is not None:
-            body = gzip.compress(body, compresslevel=1)
-            self.send_header("Content-Encoding", "gzip")
-        self.send_header("Content-Length", str(len(body)))
-        self.end_headers()
-        self.wfile.write(body)
-
     def version_string(self) -> str:
-        """Return the Server header. It has no version numbers, because they could help attackers."""
+        """Return the Server header for a malformed request."""
         return "hasteward"
+
+    def get_stderr(self) -> io.StringIO:
+        """Keep tracebacks out of the log, whose lines may be JSON."""
+        return io.StringIO()
 
     def log_message(self, format: str, *args: object) -> None:  # noqa: A002  the base class's name
         """Log nothing, because probes are frequent."""
