@@ -24,6 +24,7 @@ from hasteward_commands.backup.request import BackupRequest
 from hasteward_commands.copy.request import CopyRequest
 from hasteward_commands.keys.request import KeyListRequest
 from hasteward_commands.mount.request import MountRequest
+from hasteward_kit.processes.coprocess import _ConnectionEnded
 from hasteward_operator.claims.codec import decoded, encoded
 from hasteward_operator.claims.job import DEPLOYMENTS, ROLE_SUFFIX, WorkerJob
 from hasteward_operator.claims.messages import FROM_WORKER, HEADER, Frame
@@ -70,6 +71,10 @@ def test_an_error_of_an_engine_arrives_as_its_base_in_core() -> None:
     error = decoded(encoded(TableLost("no")))
 
     assert (type(error), error.code) == (RunFailed, "table.lost")
+
+
+def test_an_error_of_a_bundled_project_keeps_its_class() -> None:
+    assert type(decoded(encoded(_ConnectionEnded("cut")))) is _ConnectionEnded
 
 
 def test_an_unknown_field_is_refused() -> None:

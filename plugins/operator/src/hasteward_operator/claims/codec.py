@@ -2,6 +2,10 @@
 
 A value that JSON lacks becomes a pair of a type's name and the content, such as ``["tuple", [1, 2]]``. A
 class is named by its import path, since both sides run the same version of hasteward.
+
+pydantic cannot do this, because it rebuilds a value by the declared type of its field. Requests and results
+are declared as `Any`, since plugins bring their own, and would arrive as dicts. It also refuses file names
+that are not UTF-8.
 """
 
 from __future__ import annotations
@@ -18,8 +22,11 @@ from pathlib import Path
 from typing import Any
 
 from hasteward.domain.errors import DependencyError, HastewardError
+from hasteward.plugins.bundled import ESSENTIAL_PROJECTS
 
 _COLLECTIONS = {"tuple": tuple, "list": list, "frozenset": frozenset, "set": set}
+#: the packages that every installation has
+_ESSENTIAL_PACKAGES = {"hasteward", *(f"hasteward_{project}" for project in ESSENTIAL_PROJECTS)}
 
 
 def encoded(value: Any, swap: Callable[[Any], Any] = lambda value: value) -> bytes:
@@ -59,7 +66,7 @@ def _to_json(value: Any, swap: Callable[[Any], Any]) -> Any:
     if dataclasses.is_dataclass(value):
         return _dataclass_to_json(swap(value), swap)
     if isinstance(value, HastewardError):
-        return [_path_of(_core_class(value)), [value.message, value.hint, value.code, value.retryable]]
+        return [_path_of(_shared_class(value)), [value.message, value.hint, value.code, value.retryable]]
     if isinstance(value, Mapping):
         return ["dict", [_to_json(pair, swap) for pair in value.items()]]
     if isinstance(value, Path):
@@ -105,15 +112,16 @@ def _class_at(path: str, *, may_import_plugins: bool) -> Any:
     return getattr(module, class_name)
 
 
-def _core_class(error: HastewardError) -> type:
-    """Return the class as which to send an error: the nearest one of core that has no fields of its own.
+def _shared_class(error: HastewardError) -> type:
+    """Return the class as which to send an error: the nearest that both sides have and that adds no fields.
 
     The receiver may lack the engine that has raised the error, and only the common fields are sent. The error
     keeps its own code.
     """
     for cls in type(error).__mro__:
         has_own_fields = inspect.getattr_static(cls, "__init__") is not HastewardError.__init__
-        if cls.__module__.startswith("hasteward.") and not has_own_fields:
+        package = cls.__module__.partition(".")[0]
+        if package in _ESSENTIAL_PACKAGES and not has_own_fields:
             return cls
     return HastewardError
 
