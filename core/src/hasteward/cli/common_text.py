@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import zip_longest
 from typing import TYPE_CHECKING
 
-from hasteward.cli.paint import Paint
+from hasteward.cli.paint import Paint, padded, width
 from hasteward.domain.plan import Reversal
 from hasteward.domain.suggestion import Flags, Hint
 
@@ -56,5 +56,5 @@ def flags(cluster: ClusterData) -> str:
 def facts(pairs: Iterable[tuple[str, str]]) -> list[str]:
     """Format names and values as aligned lines. Names without a value are left out."""
     pairs = list(pairs)
-    widest = max((len(name) for name, _ in pairs), default=0)
-    return [f"  {name:<{widest}}  {value}" for name, value in pairs if value]
+    widest = max((width(name) for name, _ in pairs), default=0)
+    return [f"  {padded(name, widest)}  {value}" for name, value in pairs if value]

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
+
+_COLOUR_CODE = re.compile(r"\x1b\[[0-9;]*m")
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,3 +37,23 @@ class Paint:
     def bad(self, text: str) -> str:
         """Colour an error or a bad state red."""
         return self._wrap("1;31", text)
+
+
+def without_colours(text: str) -> str:
+    """Return the text without the codes that `Paint` adds."""
+    return _COLOUR_CODE.sub("", text) if "\x1b" in text else text
+
+
+def width(text: str) -> int:
+    """Return the width of a text on a terminal: colour codes take no room, and a Chinese character two."""
+    visible = without_colours(text)
+    if visible.isascii():
+        return len(visible)
+    from rich.cells import cell_len  # late, because most output is ASCII
+
+    return cell_len(visible)
+
+
+def padded(text: str, columns: int) -> str:
+    """Append spaces to a text until it is `columns` wide on a terminal."""
+    return text + " " * (columns - width(text))

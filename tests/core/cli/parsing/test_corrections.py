@@ -10,10 +10,11 @@ from typing import Any
 
 import pytest
 
+from hasteward.cli.paint import width
 from hasteward.cli.render.console import Console, OutputMode
 from hasteward.cli.render.event_printer import EventPrinter
 from hasteward.cli.render.hints import hint_lines
-from hasteward.cli.render.units import width, wrapped
+from hasteward.cli.render.units import wrapped
 from hasteward.domain.events import PhaseStarted, StepDone, Warned
 from hasteward_testing.clock import VirtualClock
 

@@ -6,10 +6,10 @@ import re
 from collections.abc import Sequence
 from datetime import UTC, datetime
 
+from hasteward.cli.paint import width, without_colours
 from hasteward.domain.suggestion import CommandHint, Hint, commands_in
 from hasteward.domain.units import duration, size
 
-_SGR = re.compile(r"\x1b\[[0-9;]*m")
 _RFC_3339 = re.compile(r"\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:\d\d)\b")
 #: the label of a line that holds a command to paste
 COMMAND_LABEL = re.compile(r"\s*(?:next|Get it back|Look at it|Undo it|the way back): ")
@@ -49,11 +49,6 @@ def _reformat_timestamp(stamp: str) -> str:
         return stamp  # not a valid time
 
 
-def width(text: str) -> int:
-    """Return the width of a text on a terminal, where colour codes take no room."""
-    return len(_SGR.sub("", text) if "\x1b" in text else text)
-
-
 def wrapped(line: str, columns: int) -> list[str]:
     """Wrap a line between words, for a terminal that is `columns` wide. Commands to paste are not wrapped.
 
@@ -62,7 +57,7 @@ def wrapped(line: str, columns: int) -> list[str]:
     """
     if isinstance(line, Verbatim) or width(line) <= columns or commands_in(line) or COMMAND_LABEL.match(line):
         return [line]
-    column_starts = [gap.end() for gap in _GAP.finditer(_SGR.sub("", line))]
+    column_starts = [gap.end() for gap in _GAP.finditer(without_colours(line))]
     starts_with_room = [start for start in column_starts if start <= columns * 0.7]
     hanging_indent = len(line) - len(line.lstrip()) + 2
     indent = " " * max([*starts_with_room, hanging_indent])

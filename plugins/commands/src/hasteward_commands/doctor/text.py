@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
-from hasteward.cli.paint import Paint
+from hasteward.cli.paint import Paint, padded, width
 from hasteward.cli.render.hints import labelled_lines
 from hasteward.domain.suggestion import Hint
 
@@ -24,12 +24,12 @@ def doctor(data: DoctorData, paint: Paint, *, quiet: bool = False) -> Iterable[s
         "warning": paint.warn,
         "skipped": paint.dim,
     }
-    name_width = max(len(check.name) for check in data.checks)
+    name_width = max(width(check.name) for check in data.checks)
     for check in data.checks:
         if quiet and check.state == "ok":
             continue
         state = colours[check.state](f"{check.state:<7}")
-        yield f"{state}  {check.name:<{name_width}}  {check.text}"
+        yield f"{state}  {padded(check.name, name_width)}  {check.text}"
         for line in labelled_lines(check.next):
             yield Hint(f"         {'':<{name_width}}  ", line)
     yield _summary(data)
