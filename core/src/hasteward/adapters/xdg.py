@@ -1,11 +1,16 @@
-"""The user's folders, by the XDG Base Directory Specification."""
+"""The user's folders, by the XDG Base Directory Specification.
+
+platformdirs reads only this process's environment, not the one that is prepared for restic. Without HOME it
+takes a folder from /etc/passwd, where we keep nothing. It would also add 4 ms to every command.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from pathlib import Path
 
-_BELOW_HOME = {"CONFIG": ".config", "CACHE": ".cache", "DATA": ".local/share", "STATE": ".local/state"}
+#: the default of each ``XDG_<kind>_HOME``
+BELOW_HOME = {"CONFIG": ".config", "CACHE": ".cache", "DATA": ".local/share", "STATE": ".local/state"}
 
 
 def xdg_path(environment: Mapping[str, str], kind: str, name: str) -> Path | None:
@@ -16,4 +21,4 @@ def xdg_path(environment: Mapping[str, str], kind: str, name: str) -> Path | Non
     if base := environment.get(f"XDG_{kind}_HOME"):
         return Path(base, name)
     home = environment.get("HOME")
-    return Path(home, _BELOW_HOME[kind], name) if home else None
+    return Path(home, BELOW_HOME[kind], name) if home else None

@@ -10,9 +10,9 @@ import sys
 from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 
+from hasteward.adapters.xdg import BELOW_HOME
 from hasteward.ports.request import PasswordCommand, PasswordFile, RepositoryRequest
 
-_XDG_DEFAULTS = {"CONFIG": ".config", "STATE": ".local/state", "CACHE": ".cache", "DATA": ".local/share"}
 #: a setting or variable whose name has one of these endings holds a path
 _PATH_SUFFIXES = ("_file", "_ca", "cacert", "backups_path", "kubeconfig", "cache_dir")
 
@@ -51,7 +51,7 @@ def own_paths(named: Iterable[str], repositories: Iterable[RepositoryRequest]) -
         elif isinstance(repository.password, PasswordCommand):
             paths += filter(os.path.isfile, repository.password.argv)
     homes = {
-        kind: os.environ.get(f"XDG_{kind}_HOME") or f"~/{default}" for kind, default in _XDG_DEFAULTS.items()
+        kind: os.environ.get(f"XDG_{kind}_HOME") or f"~/{default}" for kind, default in BELOW_HOME.items()
     }
     paths += [f"{home}/hasteward" for home in homes.values()]
     paths += [f"{homes['CACHE']}/restic", str(SYSTEM_FILE)]
