@@ -63,7 +63,10 @@ def zone_tag(moment: datetime, name: str = "") -> str:
 
 
 def local_zone() -> str:
-    """Return the name of this machine's time zone, or "" if the name is unknown."""
+    """Return the name of this machine's time zone, or "" if the name is unknown.
+
+    tzlocal ignores a rule in TZ, such as ``EAST-9``, and then names a zone that the clock does not follow.
+    """
     name = os.environ.get("TZ", "/etc/localtime").removeprefix(":")
     if name.startswith("/"):
         name = str(Path(name).resolve()).rpartition("/zoneinfo/")[2]

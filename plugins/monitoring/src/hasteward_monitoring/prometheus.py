@@ -1,6 +1,9 @@
 """Format answers as metrics for the textfile collector of node_exporter.
 
 No two commands have the same metric, so their files can be in the same directory.
+
+prometheus-client would change the text: it sorts the labels, and writes ``1.0`` and ``1.7994276e+09`` for
+whole numbers. Importing it also takes 40 ms.
 """
 
 from __future__ import annotations

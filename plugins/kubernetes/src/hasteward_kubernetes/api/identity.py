@@ -1,6 +1,10 @@
 """The credentials of a kubeconfig user, and how they are refreshed.
 
 Order and rules are those of kubectl. No message contains a credential.
+
+We use `kubernetes.config` only to refresh an auth-provider's tokens. It would pass our whole environment,
+with the repository's password, to a credential plugin. If the plugin failed, it would log that and go on
+without credentials.
 """
 
 from __future__ import annotations

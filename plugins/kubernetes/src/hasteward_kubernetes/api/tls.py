@@ -1,7 +1,7 @@
 """A TLS socket that reads and writes large blocks.
 
 The standard library's TLS socket makes two system calls for every record of 16 KiB. This one reads many
-records at once, which saves a tenth of the CPU time of a download.
+records at once, which saves 5 to 10 % of the CPU time of receiving, most with a fast sender.
 """
 
 from __future__ import annotations

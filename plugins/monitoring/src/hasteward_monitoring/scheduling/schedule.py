@@ -10,6 +10,10 @@ the second; otherwise all runs of a minute would start at the same time.
 When clocks change, times are interpreted as in RFC 5545: a time that is skipped is shifted by the length of
 the gap, and a time that occurs twice counts only the first time. Only a schedule for every hour also runs in
 the repeated hour.
+
+CronSim parses the fields and selects the days, but its iterator is not used. It follows Debian's cron when
+clocks change, so it leaves out ``*/30 2 * * *`` on the day that has no 02:00. In the repeated hour it can
+return a time that has passed.
 """
 
 from __future__ import annotations

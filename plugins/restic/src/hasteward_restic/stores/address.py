@@ -116,7 +116,10 @@ def proxy_for(endpoint: str, environment: Mapping[str, str]) -> str:
 
 
 def _matches_no_proxy(entry: str, name: str, port: int) -> bool:
-    """Return whether a NO_PROXY entry (``10.0.0.0/8``, ``.example.com``, ``host:9000``, ``*``) matches."""
+    """Return whether a NO_PROXY entry (``10.0.0.0/8``, ``.example.com``, ``host:9000``, ``*``) matches.
+
+    urllib knows neither networks nor ``*.example.com``, so it would use a proxy where restic uses none.
+    """
     with contextlib.suppress(ValueError):
         return ipaddress.ip_address(name) in ipaddress.ip_network(entry, strict=False)
     domain = entry.removesuffix(f":{port}").removeprefix("*")
