@@ -16,8 +16,13 @@ from hasteward.domain.snapshots.relation import (
     NOW,
     DataState,
     Relation,
+    are_comparable,
+    could_look_forked,
+    has_reached,
     is_ahead,
     is_same_server,
+    may_contain,
+    may_lack_commits,
     relate,
     shows_break,
     starts_history,
@@ -246,3 +251,38 @@ def test_an_empty_server_has_no_position() -> None:
 
     assert DataState.of_backup(data(1, branch=PRIMARY.position.tag, data=NO_DATA)).position is None
     assert DataState.of_server(live).position is None
+
+
+def test_only_positions_in_one_history_are_comparable() -> None:
+    assert are_comparable(PRIMARY, PROMOTED)
+    assert not are_comparable(PRIMARY, changed(PROMOTED, history="other"))
+    assert not are_comparable(PRIMARY, server("a"))
+    assert not are_comparable(server("a"), PRIMARY)
+
+
+def test_a_forgotten_line_may_be_contained_but_is_not_reached() -> None:
+    forgetful = changed(PROMOTED, past={}, forgotten_until=100)
+
+    assert (may_contain(forgetful, PRIMARY), has_reached(forgetful, PRIMARY)) == (True, False)
+    for has_numbers in (may_contain, has_reached):
+        assert has_numbers(PROMOTED, PRIMARY)
+        assert not has_numbers(PRIMARY, PROMOTED)
+        assert not has_numbers(PRIMARY, server("a"))
+        assert not has_numbers(server("a"), PRIMARY)
+
+
+def test_lower_numbers_are_a_sign_of_lost_commits_even_without_a_restart() -> None:
+    saved, rolled_back = in_order(server("a", {"a": 100}, boot="1"), server("a", {"a": 90}, boot="1"))
+
+    assert relate(saved, rolled_back) is Relation.CONTINUES
+    assert may_lack_commits(rolled_back, of=saved)
+    assert not may_lack_commits(changed(rolled_back, position={"a": 100}), of=saved)
+    assert not may_lack_commits(replace(rolled_back, position=None), of=saved)
+
+
+def test_positions_could_look_forked_only_with_a_common_line_and_different_writers() -> None:
+    first = BranchPosition("h", {"a": 100}, writes=("a",))
+
+    assert could_look_forked(first, BranchPosition("h", {"b": 5}, {"a": 90}, writes=("b",)))
+    assert not could_look_forked(first, BranchPosition("h", {"a": 5}, writes=("a",)))
+    assert not could_look_forked(first, BranchPosition("h", {"b": 5}, writes=("b",)))

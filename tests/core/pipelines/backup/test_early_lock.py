@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from hasteward import BranchPosition, DumpProof, Identity, Known, Refused, RestoreOptions, RunFailed, hookimpl
-from hasteward.domain.snapshots.identity import has_changed
+from hasteward.domain.snapshots.relation import has_changed
 from hasteward.pipelines.backup.run import BackupOptions, backup
 from hasteward.pipelines.snapshots.ownership import identify_while_opening
 from hasteward.testing import FakeRepository, ToyWorld

@@ -17,7 +17,14 @@ from hasteward.domain.option import Value
 from hasteward.domain.reading import Known, Reading, why_not
 from hasteward.domain.snapshots.identity import Identity, IdentityMatch, match_identity
 from hasteward.domain.snapshots.lost_data import DataKind, LostData
-from hasteward.domain.snapshots.relation import DataState, Relation, is_ahead, relate
+from hasteward.domain.snapshots.relation import (
+    DataState,
+    Relation,
+    has_reached,
+    may_contain,
+    may_lack_commits,
+    relate,
+)
 from hasteward.domain.units import some_of
 
 
@@ -131,10 +138,7 @@ def _has_gone_back(saved: DataState, live: Identity, *, is_in_log: bool | None) 
     state = DataState.of_server(live)
     if is_in_log is not None:
         return not (is_in_log or saved.name in state.has)
-    # The snapshot of a virtual machine takes a server back without a restart.
-    before, after = saved.position, state.position
-    is_behind = bool(before and after and after.is_behind(before) and not after.contains(before))
-    return is_behind or is_ahead(saved, state) or not relate(saved, state).is_unbroken
+    return may_lack_commits(state, of=saved)
 
 
 def is_saved_server(saved: DataState, live: Identity) -> bool:
@@ -152,9 +156,9 @@ def newer_data_note(saved: DataState, live: Identity | None, time: datetime) -> 
     """
     if live is None or live.empty or not is_saved_server(saved, live):
         return ""
-    if saved.position and live.branch and saved.position.contains(live.branch):
+    state = DataState.of_server(live)
+    if may_contain(saved, state):
         return ""
-    has_moved_on = saved.position and live.branch and live.branch.has_reached(saved.position)
-    has = "has been written to" if has_moved_on else "may have changed"
+    has = "has been written to" if has_reached(state, saved) else "may have changed"
     since = format_moment(time)
     return f"the target is the original server, and {has} since {since}: any newer data is replaced too"

@@ -23,7 +23,15 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.snapshots.branch import BranchPosition
 from hasteward.domain.snapshots.gaps import FORKED, BackupGap, digest
 from hasteward.domain.snapshots.origins import parse_time
-from hasteward.domain.snapshots.relation import DataState, Relation, relate, starts_history
+from hasteward.domain.snapshots.relation import (
+    DataState,
+    Relation,
+    are_comparable,
+    could_look_forked,
+    may_contain,
+    relate,
+    starts_history,
+)
 from hasteward.domain.snapshots.series import source_of
 from hasteward.domain.snapshots.tags import Snapshot, tag_text
 from hasteward.domain.suggestion import Hint, Suggestion, with_flags
@@ -46,20 +54,25 @@ class ForkedBranch:
 
 @dataclass(eq=False, slots=True)
 class _BackupBranch:
-    """Backups of which each follows the one before, oldest first, and their positions.
+    """Backups of which each follows the one before, oldest first, and their states.
 
-    `last` is the state of the newest.
+    `position` is that of the newest backup.
     """
 
-    last: DataState
+    position: BranchPosition
     backups: list[Snapshot] = field(default_factory=list)
-    positions: list[BranchPosition] = field(default_factory=list)
+    states: list[DataState] = field(default_factory=list)
     rivals: list[_BackupBranch] = field(default_factory=list)
+
+    @property
+    def last(self) -> DataState:
+        """The state of the newest backup."""
+        return self.states[-1]
 
     @property
     def name(self) -> str:
         """The branch and the host of the newest backup, for a message."""
-        name = self.positions[-1].name
+        name = self.position.name
         host = tag_text(self.backups[-1].tags.host)
         return f"{name} (backed up by {host})" if host else name
 
@@ -110,10 +123,9 @@ def history_tag(backups: Sequence[Snapshot], history_tags: Mapping[str, str]) ->
     start = _Tree(backups, history_tags).start
     if start is None:
         return ""
-    lines = {*position.position, *position.past, *(position.writes or ())}
     for backup in backups:
         earlier = BranchPosition.of(backup.tags.branch) if (backup.made or backup.time) < start else None
-        if earlier and earlier.writes != position.writes and lines & {*earlier.position, *earlier.past}:
+        if earlier and could_look_forked(earlier, position):
             return f"{start.timestamp():.6f}"
     return ""
 
@@ -142,22 +154,22 @@ class _Tree:
 
     def _add(self, backup: Snapshot, state: DataState, position: BranchPosition) -> None:
         """Add a backup to the branch that it follows, or to a new one, and note its rivals."""
-        comparable = [branch for branch in self.branches if branch.positions[-1].history == position.history]
+        comparable = [branch for branch in self.branches if are_comparable(branch.last, state)]
         relations = {branch: relate(branch.last, state) for branch in comparable}
         current = [branch for branch in comparable if self.start is None or branch.last.time >= self.start]
         restarted = [branch for branch in current if starts_history(branch.last, state)]
         followed = [branch for branch in comparable if relations[branch].is_unbroken]
         # An old primary without new commits is contained in its successor, whose branch is still another.
-        on_same_lines = [branch for branch in followed if branch.positions[-1].name == position.name]
+        on_same_lines = [branch for branch in followed if branch.position.name == position.name]
         continued = [branch for branch in followed if relations[branch] is Relation.CONTINUES]
         if candidates := on_same_lines or continued or restarted or followed:
             own = max(candidates, key=lambda branch: branch.last.time)
         else:
-            own = _BackupBranch(state)
+            own = _BackupBranch(position)
             self.branches.append(own)
-        own.last = state
+        own.position = position
         own.backups.append(backup)
-        own.positions.append(position)
+        own.states.append(state)
         if restarted:
             self.start = state.time
             return
@@ -169,9 +181,9 @@ class _Tree:
 
 def _after_fork(branch: _BackupBranch, age_rank: Mapping[str, int]) -> Iterator[Snapshot]:
     """Yield the branch's backups that are not in the past of every rival."""
-    for backup, position in zip(branch.backups, branch.positions, strict=True):
+    for backup, state in zip(branch.backups, branch.states, strict=True):
         is_common = all(
-            age_rank[backup.id] < age_rank[rival.backups[0].id] and rival.positions[0].contains(position)
+            age_rank[backup.id] < age_rank[rival.backups[0].id] and may_contain(rival.states[0], state)
             for rival in branch.rivals
         )
         if not is_common:
@@ -189,7 +201,7 @@ def _as_forked_branch(branch: _BackupBranch, accepted: Mapping[str, datetime]) -
     if not branch.rivals:
         return None
     own_id = branch_id(branch.backups[-1])
-    position = branch.positions[-1]
+    position = branch.position
     if _is_given_up(branch, accepted):
         text = f"its branch, {position.name}, was given up"
         gap = BackupGap(own_id, FORKED, position.name, text, since=accepted[own_id], accepted=True)
@@ -205,7 +217,7 @@ def _gap(branch: _BackupBranch, rival: _BackupBranch) -> BackupGap:
         "accept", ClusterRef(other.tags.engine, other.tags.namespace, other.tags.cluster).flags
     )
     # The promoted server has left more lines behind. It is the likelier choice, so it comes first.
-    first, second = sorted((branch, rival), key=lambda each: -len(each.positions[-1].past))
+    first, second = sorted((branch, rival), key=lambda each: -len(each.position.past))
     hint = Hint(
         f"stop the old primary if it still runs, and choose a branch\nto keep {first.name}: ",
         with_flags(accept, gap=branch_id(second.backups[-1])),
@@ -215,7 +227,7 @@ def _gap(branch: _BackupBranch, rival: _BackupBranch) -> BackupGap:
     return BackupGap(
         id=branch_id(other),
         code=FORKED,
-        subject=rival.positions[-1].name,
+        subject=rival.position.name,
         text=f"two branches of the cluster have backups: {branch.name} and {rival.name}",
         since=max(branch.backups[0].time, rival.backups[0].time),
         hint=hint,

@@ -72,17 +72,6 @@ def may_be_same(cluster: Mapping[str, str], snapshot: Mapping[str, str]) -> bool
     return match_identity(cluster, snapshot) in {IdentityMatch.SAME, IdentityMatch.UNKNOWN}
 
 
-def has_changed(earlier: Identity, later: Identity) -> bool:
-    """Return whether two readings of a cluster contradict each other. The unknown contradicts nothing."""
-    if not may_be_same(later.identifiers, earlier.identifiers):
-        return True
-    if earlier.empty and isinstance(later.data, Known) and not later.empty:
-        return True
-    if earlier.branch and later.branch:
-        return later.branch.has_left(earlier.branch)
-    return False
-
-
 def to_tag(identifiers: Mapping[str, str]) -> str:
     """Encode the identifiers as the value of a tag, which must not contain a comma."""
     return urlencode(sorted(identifiers.items()))

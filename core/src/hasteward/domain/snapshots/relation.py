@@ -3,6 +3,8 @@
 Backups, saved logs and live servers are all compared by `relate`. Only four things are evidence that a later
 state has the commits of an earlier one: a position that contains them, an intact seam, a server that has not
 restarted, and a recorded restore. File names, ages, addresses and equal server ids are not.
+
+Narrower questions about two positions are answered here too. Callers do not compare positions themselves.
 """
 
 from __future__ import annotations
@@ -12,8 +14,9 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from enum import Enum, auto
 
+from hasteward.domain.reading import Known
 from hasteward.domain.snapshots.branch import BranchPosition
-from hasteward.domain.snapshots.identity import Identity, IdentityMatch, match_identity
+from hasteward.domain.snapshots.identity import Identity, IdentityMatch, match_identity, may_be_same
 from hasteward.domain.snapshots.origins import DataOrigin
 from hasteward.domain.snapshots.tags import Snapshot, tag_text
 
@@ -112,7 +115,7 @@ def relate(earlier: DataState, later: DataState) -> Relation:
 
 def shows_break(earlier: DataState, later: DataState) -> bool:
     """Return whether the positions of two states disagree. States without positions never show a break."""
-    if not (earlier.position and later.position) or earlier.position.history != later.position.history:
+    if not (earlier.position and are_comparable(earlier, later)):
         return False
     if _was_refilled(earlier, later):
         return True
@@ -135,6 +138,49 @@ def is_ahead(state: DataState, other: DataState) -> bool:
     if not (state.position and other.position and _share_commits(state, other)):
         return False
     return not other.position.contains(state.position)
+
+
+def may_lack_commits(state: DataState, *, of: DataState) -> bool:
+    """Return whether there is any sign that `state` lacks commits `of` an earlier state.
+
+    This is stricter than `relate`: lower numbers count even if the server has not restarted, because the
+    snapshot of a virtual machine takes a server back without a restart.
+    """
+    before, after = of.position, state.position
+    is_behind = bool(before and after and after.is_behind(before) and not after.contains(before))
+    return is_behind or is_ahead(of, state) or not relate(of, state).is_unbroken
+
+
+def are_comparable(first: DataState, second: DataState) -> bool:
+    """Return whether both states have a position, and in the same history."""
+    return bool(first.position and second.position and first.position.history == second.position.history)
+
+
+def may_contain(state: DataState, other: DataState) -> bool:
+    """Return whether the position of `state` has, or may have, every number of `other`. It is no proof."""
+    return bool(state.position and other.position and state.position.contains(other.position))
+
+
+def has_reached(state: DataState, other: DataState) -> bool:
+    """Return whether the server of `state` remembers every number of `other`. It is no proof either."""
+    return bool(state.position and other.position and state.position.has_reached(other.position))
+
+
+def could_look_forked(earlier: BranchPosition, later: BranchPosition) -> bool:
+    """Return whether two positions share a line but not their writer, as those of two branches do."""
+    later_lines = {*later.position, *later.past, *(later.writes or ())}
+    return earlier.writes != later.writes and not later_lines.isdisjoint({*earlier.position, *earlier.past})
+
+
+def has_changed(earlier: Identity, later: Identity) -> bool:
+    """Return whether two readings of a cluster contradict each other. The unknown contradicts nothing."""
+    if not may_be_same(later.identifiers, earlier.identifiers):
+        return True
+    if earlier.empty and isinstance(later.data, Known) and not later.empty:
+        return True
+    if earlier.branch and later.branch:
+        return later.branch.has_left(earlier.branch)
+    return False
 
 
 def is_same_server(first: Mapping[str, str], second: Mapping[str, str]) -> bool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import RunFailed
 from hasteward.domain.events import StepDone
-from hasteward.domain.snapshots.identity import has_changed
+from hasteward.domain.snapshots.relation import has_changed
 from hasteward.pipelines.snapshots.hold import must_wait
 from hasteward.pipelines.snapshots.ownership import LONG_WAIT_SECONDS, read_identity
 from hasteward.plugins import Engine

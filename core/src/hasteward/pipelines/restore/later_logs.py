@@ -20,7 +20,7 @@ from hasteward.domain.snapshots.descriptions import describe_snapshot
 from hasteward.domain.snapshots.identity import Identity
 from hasteward.domain.snapshots.listing import SnapshotEntry, entries
 from hasteward.domain.snapshots.log_chains import LogChain
-from hasteward.domain.snapshots.relation import DataState, is_same_server
+from hasteward.domain.snapshots.relation import DataState, has_reached, is_same_server
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.domain.snapshots.tags import Snapshot
 from hasteward.domain.suggestion import Hint, with_flags
@@ -126,8 +126,8 @@ def _has_same_transactions(backup: Snapshot, end: RestorableData) -> bool:
     """Return whether the positions show that of a backup which is not in the logs, as of another member."""
     if end.chain and end.chain.base_of(backup):
         return False
-    saved, logged = DataState.of_backup(backup).position, end.state.position
-    return bool(saved and logged and logged.position and saved.has_reached(logged))
+    has_logged_commits = bool(end.state.position and end.state.position.position)
+    return has_logged_commits and has_reached(DataState.of_backup(backup), end.state)
 
 
 def _is_in_log(backup: Snapshot, end: RestorableData) -> bool:
