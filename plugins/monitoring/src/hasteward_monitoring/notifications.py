@@ -10,7 +10,7 @@ from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING
 
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import InvalidInput, RunFailed
+from hasteward.domain.errors import HastewardError, InvalidInput, RunFailed
 from hasteward.domain.run import RunPart
 from hasteward.domain.suggestion import Suggestion, names_command, suggestions_in, with_commands
 from hasteward.plugins import Plugins
@@ -18,7 +18,7 @@ from hasteward.plugins import Plugins
 if TYPE_CHECKING:
     from hasteward_monitoring.scheduling.attention import Reason
 
-#: the error of a message that some recipients have got; a retry would reach them again and again
+#: the error of a message that only some recipients have got
 SENT_IN_PART = "notify.partial"
 _SCHEME = re.compile(r"[A-Za-z][A-Za-z0-9+]*(?=://\S)")
 _MEANT_AS_URL = re.compile(r"[^@&?=]*(:/|//)|mailtos?:")
@@ -324,6 +324,14 @@ def send(plugins: Plugins, url: str, message: Message, seconds: float) -> None:
         hint="correct the URL, or install a plugin for it",
         code="notify.url",
     )
+
+
+def counts_as_sent(failure: HastewardError) -> bool:
+    """Return whether a message is settled although `send` has raised this `failure`.
+
+    That is so if some recipients have got it, because every retry would reach them again.
+    """
+    return failure.code == SENT_IN_PART
 
 
 def titled(subject: ClusterRef | str, words: str) -> str:

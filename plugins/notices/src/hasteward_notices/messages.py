@@ -11,7 +11,7 @@ from hasteward.domain.errors import ExitCode, InvalidInput, RunFailed
 from hasteward.domain.run import RunInfo, RunOutcome, RunPart
 from hasteward.hookspecs import ObserverHooks, hookimpl
 from hasteward.plugins import Plugins, built_in
-from hasteward_monitoring.notifications import NO_URL, SENT_IN_PART, scheme, send
+from hasteward_monitoring.notifications import NO_URL, counts_as_sent, scheme, send
 from hasteward_notices.memory import notification_state, receipt_for
 
 #: for importing apprise on a busy machine
@@ -93,7 +93,7 @@ class Messages(ObserverHooks):
                         send(self.plugins, url, message, self.seconds)
                 except (RunFailed, InvalidInput) as error:
                     problems.append(error.message)
-                    if error.code != SENT_IN_PART:
+                    if not counts_as_sent(error):
                         continue
                 memory.news = news.sent(now)
                 memory.receipt = receipt

@@ -20,9 +20,9 @@ from hasteward.domain.text import NotText, text_of
 from hasteward.plugins import Plugins, built_in
 from hasteward.ports.context import Clock
 from hasteward_monitoring.notifications import (
-    SENT_IN_PART,
     NotificationState,
     checked_urls,
+    counts_as_sent,
     require_sender,
     send,
 )
@@ -194,7 +194,7 @@ class Messenger:
                 news = news_after_sending
         except HastewardError as error:
             self._warn(error.message)
-            if error.code == SENT_IN_PART:
+            if counts_as_sent(error):
                 news = news_after_sending
         if news != NotificationState():
             self._news[url] = news

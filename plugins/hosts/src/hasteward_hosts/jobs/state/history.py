@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING
 from hasteward.adapters.files import try_lock
 from hasteward.app.state import StateFile
 from hasteward.domain.errors import DependencyError, ExitCode, InvalidInput
-from hasteward.domain.snapshots.gaps import NOT_RETRIED
 from hasteward_monitoring.scheduling.promise import TaskKind
 
 if TYPE_CHECKING:
@@ -238,7 +237,7 @@ def _with_count_and_retry(
 ) -> JobAttempt:
     """Return `failure` with the count of failures continued from `last`, and the time of any retry.
 
-    A cancelled job is not retried, nor is a backup whose error is in `NOT_RETRIED`.
+    The rules are those of the operator's queue, except that a cancelled job is not retried.
     """
     from hasteward_monitoring.scheduling.queue import is_retried, retry_delay
     from hasteward_monitoring.scheduling.tasks import Outcome
@@ -247,10 +246,9 @@ def _with_count_and_retry(
     kind = kind_of(command)
     failures = last.failures + 1
     # An outcome without an exit status is treated as a temporary failure, which is worth a retry.
-    outcome = Outcome(
-        None if failure.error in _TEMPORARY_ERRORS else ExitCode(failure.status), failure.begun, ended
-    )
-    retried = failure.error not in {*NOT_RETRIED, _CANCELLED} and is_retried(kind, outcome)
+    status = None if failure.error in _TEMPORARY_ERRORS else ExitCode(failure.status)
+    outcome = Outcome(status, failure.begun, ended, failure.error)
+    retried = failure.error != _CANCELLED and is_retried(kind, outcome)
     retry = ended + retry_delay(kind, outcome, failures) if retried else None
     since = last.failing_since or failure.begun
     return replace(failure, failures=failures, failing_since=since, retry=retry, succeeded=last.succeeded)
