@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from itertools import islice
@@ -39,6 +39,17 @@ _ENDING = frozenset(
 
 
 @dataclass(frozen=True, slots=True)
+class _Replay:
+    """A replay that has reached the end of the logs.
+
+    `earlier_failure` is why the logs from before the newest backup do not replay, if they were tried in vain.
+    """
+
+    data: VerifyData
+    earlier_failure: HastewardError | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class LogReplayRequest:
     """Replay the logs that `repository` holds of the cluster, in a scratch server."""
 
@@ -56,7 +67,7 @@ class LogReplayRequest:
         if chain is None:
             return None
         try:
-            data, earlier_failure = self._replay(run, options, chain)
+            replay = self._replay(run, options, chain)
         except Unproven as error:
             if not error.code.startswith("recovery.") and error.code != "proof.piece":
                 raise  # The backup does not load, which the test of the dump judges.
@@ -65,8 +76,9 @@ class LogReplayRequest:
             if not run.dry_run:
                 store_verdict(run, self.cluster, error)
             return LogReplayData(ReplayVerdict.FAILED, error_data(error))
-        if earlier_failure:
-            return self._superseded(run, earlier_failure)
+        if replay.earlier_failure:
+            return self._superseded(run, replay.earlier_failure)
+        data = replay.data
         if data.verdict is None:
             return LogReplayData(None, saved_until=data.saved_until, plan=data.plan)
         store_verdict(run, self.cluster, None, has_replayed=True)
@@ -85,35 +97,29 @@ class LogReplayRequest:
         current = list(assess_logs(chains, backups, retired, Naming(), with_unscheduled=True))
         return bool(current) and not any(chain.fact.broken for chain in current)
 
-    def _replay(
-        self, run: Execution, options: RecoveryOptions, chain: SavedChain
-    ) -> tuple[VerifyData, HastewardError | None]:
-        """Replay the logs to their end. Also return the failure of those before the newest backup, if any.
+    def _replay(self, run: Execution, options: RecoveryOptions, chain: SavedChain) -> _Replay:
+        """Restore a backup, and replay the saved logs from there to their end.
 
-        A restore test usually follows the backup at once. From that backup it would replay next to nothing,
-        so it starts from the one before.
+        A restore test usually follows the backup at once, so next to nothing would be replayed from the
+        newest backup. The replay then starts from the previous backup. If that fails, a second replay from
+        the newest backup shows whether the failure still matters.
         """
         native = NativeVerifyRequest(self.cluster, self.repository, self.options)
-        if not _has_just_been_backed_up(chain) or self._has_reported_failure():
-            return native.test(run, options), None
-
-        def earlier_backups() -> Iterator[RestoreSource]:
-            return islice(chain.backups(), 1, None)
-
-        def chains() -> Sequence[SavedChain]:
-            return [replace(chain, backups=earlier_backups)]
-
+        starts_from_previous = _has_just_been_backed_up(chain) and not self._has_reported_failure()
+        if not starts_from_previous:
+            return _Replay(native.test(run, options))
         try:
-            return native.test(run, replace(options, chains=chains)), None
+            return _Replay(native.test(run, _without_newest_backup(options, chain)))
         except HastewardError as error:
             if error.exit_code in _ENDING:
                 raise
-            data = native.test(run, options)
+            from_newest = native.test(run, options)
             if error.code == REPLAY_FAILED:
-                return data, error
+                return _Replay(from_newest, earlier_failure=error)
+            # The earlier logs could not be tried, which says nothing about them.
             text = f"only the logs after the newest backup are tested: {error.message}"
             run.warn("verify.fewer_logs", text)
-            return data, None
+            return _Replay(from_newest)
 
     def _has_reported_failure(self) -> bool:
         """Return whether the last test has raised an alert. This one then shows if the new backup helps."""
@@ -127,6 +133,16 @@ class LogReplayRequest:
         run.warn("verify.superseded_logs", text)
         store_verdict(run, self.cluster, failure, is_superseded=True)
         return LogReplayData(ReplayVerdict.SUPERSEDED, error_data(failure))
+
+
+def _without_newest_backup(options: RecoveryOptions, chain: SavedChain) -> RecoveryOptions:
+    """Return options that offer only `chain`, and hide its newest backup from the recovery."""
+
+    def earlier_backups() -> Iterator[RestoreSource]:
+        return islice(chain.backups(), 1, None)
+
+    shortened_chain = replace(chain, backups=earlier_backups)
+    return replace(options, chains=lambda: [shortened_chain])
 
 
 def _has_just_been_backed_up(chain: SavedChain) -> bool:
