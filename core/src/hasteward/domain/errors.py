@@ -123,7 +123,30 @@ class HastewardError(Exception):
 
 
 class RunFailed(HastewardError):
-    """The work has begun and failed."""
+    """The work has begun and failed.
+
+    If the command of a `download` or `upload` has failed, `program_status` is its exit status, if known. The
+    message then begins with `program_task`, the caller's `what`, and ends with `program_stderr`.
+    """
+
+    program_task: str = ""
+    program_status: int | None = None
+    program_stderr: str = ""
+
+    def of_program(self, task: str, status: int | None, stderr: str) -> Self:
+        """Record the failed program that the message describes, and return this error."""
+        self.program_task = task
+        self.program_status = status
+        self.program_stderr = stderr
+        return self
+
+    def reworded(self, *, task: str | None = None, stderr: str | None = None) -> RunFailed:
+        """Return a copy of a program's error, with another `task` or `stderr` in its message and fields."""
+        task = self.program_task if task is None else task
+        stderr = self.program_stderr if stderr is None else stderr
+        middle = self.message.removeprefix(self.program_task).removesuffix(self.program_stderr)
+        error = RunFailed(task + middle + stderr, hint=self.hint, code=self.code)
+        return error.of_program(task, self.program_status, stderr)
 
 
 class InvalidInput(HastewardError):

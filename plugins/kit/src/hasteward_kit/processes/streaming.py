@@ -80,9 +80,13 @@ class Ending:
         lines = [_shortened(line) for line in self.stderr.split(b"\n")]
         return b"\n".join(lines)[-_STDERR_KEPT:].decode("utf-8", "replace")
 
+    def stderr_quote(self) -> str:
+        """Return the end of stderr as an error message quotes it, without a prompt for a password."""
+        return _PROMPT.sub("", self.stderr_tail()).strip()
+
     def stderr_suffix(self) -> str:
         """Return the end of stderr after a colon, to append to an error message; "" if it says nothing."""
-        text = _PROMPT.sub("", self.stderr_tail()).strip()
+        text = self.stderr_quote()
         return f": {text}" if text else ""
 
     def is_lost_exec(self, place: Place) -> bool:
@@ -266,7 +270,7 @@ def require_trailer(
         if status is not None and not status.success:
             raise RunFailed(
                 f"{what} in {where} failed: {status.message}{ending.stderr_suffix()}", code="exec.failed"
-            )
+            ).of_program(what, status.exit_code, ending.stderr_quote())
         if ending.is_lost_exec(where):
             raise _lost_before_trailer(what, where, length, ending) from ending.broken
         reason = ending.broken.message if ending.broken else "the server reported success"
@@ -365,7 +369,8 @@ class Download:
         )
         if trailer.exit_status != 0:
             message = f"{self.what} in {self.place} exited with {trailer.exit_status}{ending.stderr_suffix()}"
-            raise RunFailed(message, code="dump.failed")
+            error = RunFailed(message, code="dump.failed")
+            raise error.of_program(self.what, trailer.exit_status, ending.stderr_quote())
         our_digest = digest.hexdigest()
         if not is_local(self.place):
             require_same_digest(self.what, self.place, trailer.digest, our_digest)
@@ -481,7 +486,8 @@ class _Sender:
         trailer = parse_trailer(tail, nonce)
         if trailer is not None and trailer.exit_status != 0:
             message = f"{what} in {pod} exited with {trailer.exit_status}{self.ending.stderr_suffix()}"
-            raise RunFailed(message, code="load.failed")
+            error = RunFailed(message, code="load.failed")
+            raise error.of_program(what, trailer.exit_status, self.ending.stderr_quote())
         trailer = require_trailer(what, pod, length=self.length, tail=tail, nonce=nonce, ending=self.ending)
         if not self.has_sent_all or trailer.digest == UNREAD:
             raise Unproven(f"{what} in {pod} ended before it had read all data", code="proof.digest")
@@ -502,8 +508,10 @@ def _prove_arrival(
     Raises RunFailed if the command failed, and Unproven unless it took `length` bytes of digest `expected`.
     """
     if reply.exit_status != 0:
-        reason = Ending(stderr=bytearray(reply.stderr)).stderr_suffix()
-        raise RunFailed(f"{what} in {pod} exited with {reply.exit_status}{reason}", code="load.failed")
+        ending = Ending(stderr=bytearray(reply.stderr))
+        reason = ending.stderr_suffix()
+        error = RunFailed(f"{what} in {pod} exited with {reply.exit_status}{reason}", code="load.failed")
+        raise error.of_program(what, reply.exit_status, ending.stderr_quote())
     if len(reply.stdout) < length:
         raise Unproven(f"{what} in {pod} ended before it had read all data", code="proof.digest")
     require_same_digest(what, pod, theirs=_hex_digest(algorithm, reply.stdout), ours=expected)

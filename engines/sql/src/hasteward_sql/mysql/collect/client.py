@@ -530,9 +530,8 @@ class Server:
                 with_digest=False,
             )
         except RunFailed as error:
-            if head := re.match(r".*? exited with \d+: ", error.message):
-                message = head[0] + _ECHO.sub("", error.message[head.end() :])
-                raise RunFailed(message, hint=error.hint, code=error.code) from None
+            if error.program_stderr:
+                raise error.reworded(stderr=_ECHO.sub("", error.program_stderr)) from None
             raise
 
     def run(self, context: EngineContext, *statements: str, what: str) -> None:

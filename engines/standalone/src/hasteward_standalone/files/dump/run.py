@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import re
 import shlex
 import stat
 import time
@@ -667,7 +666,7 @@ class _BackupPass:
                     raise
                 # a temporary database may have been deleted since it was found
                 if any(filter_paths(self._context, self._where, '[ -e "$p" ]', "/", [name])):
-                    self._copy_failures[name] = re.sub(r"^.*? exited with \d+: ", "", error.message)
+                    self._copy_failures[name] = error.program_stderr or error.message
             else:
                 self._context.reporter.emit(
                     StepDone("dump", f"{name} is copied through SQLite", routine=True)

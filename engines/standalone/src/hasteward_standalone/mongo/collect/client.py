@@ -117,11 +117,13 @@ exit "$status"
 _NOT_FOUND = 127
 #: heartbeats per stall timeout
 _HEARTBEATS = 4
-_FAILED = re.compile(r"(?<=exited with 1: ).*\tFailed: ([^\n]*).*", re.DOTALL)
+#: the exit status of a shell for a program that got SIGKILL
+_KILLED = 137
+#: the log of a tool that has exited with status 1, and in it the last cause
+_FAILED = re.compile(r"\A.*\tFailed: ([^\n]*).*", re.DOTALL)
 _CLOSED = re.compile(r"EOF|connection reset|broken pipe|unexpectedly closed")
 _UNREACHABLE = re.compile(r"dial tcp|i/o timeout|deadline exceeded")
 _HINTS = {
-    "exited with 137": "it was killed, most likely for lack of memory: raise the limit where it runs",
     "not authorized": "a backup needs the role backup; a restore needs the role restore too",
     "NotWritablePrimary|NotPrimary|not primary": "restore into the primary: --db-host HOST",
     VALIDATION_FAILED: (
@@ -344,7 +346,8 @@ class Client:
         if answer.exit_status != 0:
             with self.explaining_errors():
                 message = f"mongoexport in {self.place} exited with {answer.exit_status}: {answer.stderr}"
-                raise RunFailed(message, code="dump.failed")
+                error = RunFailed(message, code="dump.failed")
+                raise error.of_program("mongoexport", answer.exit_status, answer.stderr)
         return [json_util.loads(line) for line in answer.stdout.splitlines()]
 
     def documents(self, context: EngineContext, name: CollectionName) -> list[dict[str, Any]]:
@@ -480,14 +483,25 @@ class Client:
             raise self._explained(error) from error
 
     def _explained(self, error: RunFailed) -> RunFailed:
-        message = _FAILED.sub(r"\1", error.message)
-        hints = (hint for pattern, hint in _HINTS.items() if re.search(pattern, message))
-        hint = connection_hint(message, self.place, given=bool(self.password)) or next(hints, error.hint)
+        if error.program_status == 1:
+            error = error.reworded(stderr=_FAILED.sub(r"\1", error.program_stderr))
+        message = error.message
+        hint = connection_hint(message, self.place, given=bool(self.password)) or _hint_for(error)
         if "--db-user" in hint:
             hint += ", and --auth-database NAME the database of that user"
         if self.address.tls and not self.address.cert and _CLOSED.search(message):
             hint += "; a server with a CA may demand a certificate of each client: --db-cert FILE"
         return RunFailed(message, hint=hint, code=error.code)
+
+
+def _hint_for(error: RunFailed) -> str:
+    """Return the remedy for a tool's failure, or else the error's own hint."""
+    if error.program_status == _KILLED:
+        return "it was killed, most likely for lack of memory: raise the limit where it runs"
+    for pattern, hint in _HINTS.items():
+        if re.search(pattern, error.message):
+            return hint
+    return error.hint
 
 
 def _percent_encoded(text: str) -> str:

@@ -33,8 +33,12 @@ put() {
   eval "set -- $words \"\$@\""
   printf "$bytes" | { printf '%s\n' "$f" | "$@" --config=/dev/fd/7 7<&0 <&9 2>&1; } 9<&0
 }
-said=$(put "$claim" "$first" "$@") ||
-  { printf 'mongorestore exited with 1: %s\n' "$said" >&2; exit 1; }
+if ! said=$(put "$claim" "$first" "$@"); then
+  failed=$(printf '\tFailed: ')
+  case $said in *"$failed"*) said=${said##*"$failed"}; said=${said%%'
+'*} ;; esac
+  printf 'mongorestore exited with 1: %s\n' "$said" >&2; exit 1
+fi
 trap - TERM
 {
   trap 'kill "$!"; wait; exit' TERM

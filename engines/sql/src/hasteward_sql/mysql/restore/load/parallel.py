@@ -270,7 +270,7 @@ class SchemaLoader:
         try:
             self._load(blocks, short=True)
         except RunFailed as error:
-            line = _ERROR_LINE.search(error.message)
+            line = _ERROR_LINE.search(error.program_stderr)
             if not line:
                 raise
             last_lines = list(accumulate(block.count(b"\n") for block in blocks[:-1]))
@@ -281,8 +281,7 @@ class SchemaLoader:
                 self.rejected = dict.fromkeys(names) | {schema: rejection}
                 if self.server.omissions.allowed:
                     return
-            message = error.message.replace(f"tables of {self.name}", f"tables of {names[schema]}", 1)
-            raise RunFailed(message, hint=error.hint, code=error.code) from error
+            raise error.reworded(task=f"the tables of {names[schema]}") from error
         size = sum(map(len, blocks))
         self.workers.advance(size, sent=size)
 
