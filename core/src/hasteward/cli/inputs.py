@@ -22,7 +22,7 @@ from hasteward.config.resolve import Origin, Settings, without_flags
 from hasteward.config.setting import engine_settings
 from hasteward.domain.capability import Capability, EngineInfo, Supported
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import InvalidInput
+from hasteward.domain.errors import InvalidInput, SettingMissing
 from hasteward.domain.hosts.command_secrets import secrets_in
 from hasteward.domain.hosts.prefix import host_name, place_name
 from hasteward.domain.option import Value
@@ -192,11 +192,11 @@ class Inputs:
         engine = settings.text("engine")
         if not engine:
             installed = ", ".join(sorted(plugins.engines)) or f"none; {INSTALL_AN_ENGINE}"
-            raise InvalidInput(
+            raise SettingMissing(
                 f"--engine is required; installed: {installed}",
                 hint="give --engine (-e) or HASTEWARD_ENGINE",
                 code="setting.missing",
-            )
+            ).named("engine")
         self._refuse_ignored(plugins.engine(engine).info)
         namespace = self.namespace or settings.required("namespace")
         for resolved in settings.all():

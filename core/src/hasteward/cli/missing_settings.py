@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from hasteward.config import password
 from hasteward.domain.capability import Capability
-from hasteward.domain.errors import InvalidInput
+from hasteward.domain.errors import SettingMissing
 
 if TYPE_CHECKING:
     from hasteward.cli.command import Command
@@ -37,11 +37,11 @@ def require_all(command: Command, inputs: Inputs) -> None:
         if "engine" in required and settings.text("engine"):
             # This raises for an unknown engine, for which the missing settings would not help.
             inputs.execution.plugins.engine(settings.text("engine"))
-        raise InvalidInput(
+        raise SettingMissing(
             f"{', '.join(what[:-1])} and {what[-1]} are required",
             hint=f"give {'; '.join(ways)}",
             code="setting.missing",
-        )
+        ).named(missing[0])
 
 
 def _required_settings(command: Command, inputs: Inputs) -> list[str]:

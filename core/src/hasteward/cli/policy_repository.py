@@ -11,7 +11,7 @@ from hasteward.cli.inputs import Inputs
 from hasteward.config.resolve import Origin, Settings
 from hasteward.config.tables import tables
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import HastewardError, InvalidInput
+from hasteward.domain.errors import HastewardError, InvalidInput, SettingMissing
 from hasteward.domain.events import StepDone
 from hasteward.domain.reading import Unread
 
@@ -144,8 +144,8 @@ def _policy_of(inputs: Inputs, name: str, *, namespace: str, engine: str) -> Pol
 
 
 def _unknown_policy_error(name: str, reason: str) -> InvalidInput:
-    return InvalidInput(
+    return SettingMissing(
         f"--backups-path is required, because the policy of {name} is not known: {reason}",
         hint="give --backups-path or HASTEWARD_BACKUPS_PATH",
         code="setting.missing",
-    )
+    ).named("backups_path", says_why=True)

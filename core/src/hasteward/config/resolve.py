@@ -10,7 +10,7 @@ from itertools import chain
 from hasteward.config.file import ConfigFile, read, require_in_file
 from hasteward.config.setting import Kind, Setting, Value
 from hasteward.config.values import from_text, from_toml
-from hasteward.domain.errors import InvalidInput
+from hasteward.domain.errors import InvalidInput, SettingMissing
 from hasteward.domain.hosts.command_secrets import masked_text, masked_words
 from hasteward.domain.text import without_passwords
 
@@ -108,9 +108,9 @@ class Settings:
         value = self.text(name)
         if not value:
             setting = self._resolved[name].setting
-            raise InvalidInput(
+            raise SettingMissing(
                 f"{setting.flag} is required", hint=f"give {setting.ways}", code="setting.missing"
-            )
+            ).named(name)
         return value
 
     def options(self) -> dict[str, Value]:

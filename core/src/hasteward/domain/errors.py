@@ -4,6 +4,7 @@ The tree:
 
     HastewardError                 an error that is shown to the user
       InvalidInput            3    an option, a name, a file or a value is wrong
+        SettingMissing        3    a required setting has no value
       DependencyError         4    a program, the API or the network is not available
       PermissionDenied        4    the API or a file denied access
       Untried                 4    a backup could not be tried in a drill; that says nothing about it
@@ -154,6 +155,19 @@ class InvalidInput(HastewardError):
 
     exit_code = ExitCode.INVALID
     code = "input.invalid"
+
+
+class SettingMissing(InvalidInput):
+    """The `setting` has no value; of several, it is the first. With `says_why`, the message explains that."""
+
+    setting: str = ""
+    says_why: bool = False
+
+    def named(self, setting: str, *, says_why: bool = False) -> Self:
+        """Record which setting is missing, and return this error."""
+        self.setting = setting
+        self.says_why = says_why
+        return self
 
 
 class DependencyError(HastewardError):

@@ -10,7 +10,7 @@ from hasteward.cli.command import STORE_CODES, Command, Work
 from hasteward.cli.parsing.global_flags import GLOBAL_FLAGS
 from hasteward.cli.shared import ALL_NAMESPACES, ENGINE, NAME, NAMESPACE, REPOSITORY
 from hasteward.cli.shared.repository import SELECTING, TYPE
-from hasteward.domain.errors import InvalidInput
+from hasteward.domain.errors import SettingMissing
 from hasteward.domain.suggestion import Flags, Suggestion
 
 if TYPE_CHECKING:
@@ -37,11 +37,11 @@ def _repository(inputs: Inputs) -> RepositoryRequest:
         require_all(replace(COMMAND, repository_on_demand=False), inputs)
         return inputs.repository()
     if len(names) > 1:
-        raise InvalidInput(
+        raise SettingMissing(
             f"--backups-path is required, because there are several repositories: {', '.join(names)}",
             hint=Suggestion("get backups", backups_path=names[0]),
             code="setting.missing",
-        )
+        ).named("backups_path", says_why=True)
     # go on as if the user had named the only declared repository with --backups-path
     backups_path = replace(backups_path, value=names[0], origin=Origin.FLAG)
     return Inputs(Settings((*settings.all(), backups_path), settings.file), run).repository()

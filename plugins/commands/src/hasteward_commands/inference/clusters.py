@@ -13,7 +13,7 @@ from hasteward.cli.shared import ENGINE, NAME, NAMESPACE
 from hasteward.config.resolve import Origin, Resolved, Settings, resolve_job
 from hasteward.config.tables import Table, tables
 from hasteward.domain.capability import Capability, Supported
-from hasteward.domain.errors import InvalidInput
+from hasteward.domain.errors import SettingMissing
 from hasteward.hookspecs import ENGINE_GROUP
 
 if TYPE_CHECKING:
@@ -226,8 +226,8 @@ def _discover_engine(inputs: Inputs) -> str:
         why = f"no engine lists a cluster {where}"
         if names := sorted({listed.cluster.name for _, listed in clusters}):
             why += f", which has {', '.join(names)}"
-    raise InvalidInput(
+    raise SettingMissing(
         f"--engine is required: {why}",
         hint=f"give {ENGINE.ways}; installed: {', '.join(sorted(run.plugins.engines)) or 'none'}",
         code="setting.missing",
-    )
+    ).named("engine", says_why=True)

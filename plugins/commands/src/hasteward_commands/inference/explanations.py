@@ -10,7 +10,7 @@ from hasteward.cli.policy_repository import may_be_in_kubernetes
 from hasteward.cli.suggestions import complete_command
 from hasteward.cli.typed_command import TypedCommand
 from hasteward.config.tables import tables
-from hasteward.domain.errors import InvalidInput
+from hasteward.domain.errors import InvalidInput, SettingMissing
 from hasteward.domain.suggestion import Flags, Hint, Placeholder, Suggestion
 from hasteward.domain.units import some_of
 from hasteward_commands.inference.discovery import namespaces_of
@@ -51,11 +51,16 @@ def _explain_missing_setting(typed: TypedCommand, error: InvalidInput) -> None:
         error.hint += Hint("; for the jobs of this machine: ", Suggestion("serve", local=True))
     elif error.message == NO_NAMESPACE and "scratch_namespace" in session.settings:
         error.add_hint(typed.suggest({"scratch_namespace": USUAL_NAMESPACE}))
-    elif names and error.message.startswith("--backups-path") and verb.opens_repository(session.settings):
+    elif names and _missing_setting(error) == "backups_path" and verb.opens_repository(session.settings):
         error.message = f"--backups-path is required: {_there_are(names)}"
         error.hint = typed.suggest({"backups_path": names[0], **_safety_flags(typed)})
-    elif error.code == "setting.missing" and may_be_in_kubernetes(session):
+    elif isinstance(error, SettingMissing) and may_be_in_kubernetes(session):
         _explain_in_kubernetes(typed, error)
+
+
+def _missing_setting(error: InvalidInput) -> str:
+    """Return the name of the setting that the error asks for, or "" if it names none."""
+    return error.setting if isinstance(error, SettingMissing) else ""
 
 
 def _there_are(names: list[str]) -> str:
@@ -67,7 +72,7 @@ def _safety_flags(typed: TypedCommand) -> dict[str, bool]:
     return {"dry_run": True} if typed.changes_data else {}
 
 
-def _explain_in_kubernetes(typed: TypedCommand, error: InvalidInput) -> None:
+def _explain_in_kubernetes(typed: TypedCommand, error: SettingMissing) -> None:
     """Rewrite an error about a missing setting with what Kubernetes knows, and suggest commands.
 
     If the cluster was not located, the error names the namespaces that have it. If ``--backups-path`` is
@@ -76,17 +81,17 @@ def _explain_in_kubernetes(typed: TypedCommand, error: InvalidInput) -> None:
     session = typed.session
     name = session.settings.text("cluster")
     dry_run = _safety_flags(typed)
-    if error.message.startswith(("--engine", "--namespace")):
+    if error.setting in {"engine", "namespace"}:
         namespaces = namespaces_of(session) if typed.omits("namespace") else []
         if namespaces and session.namespace not in namespaces:
             error.message = f"--namespace is required: there is a cluster {name} in {some_of(namespaces)}"
             commands = [typed.suggest({"namespace": namespace, **dry_run}) for namespace in namespaces[:3]]
             error.hint = Hint.of_lines(commands)
-    elif error.message.startswith("--backups-path") and typed.omits("backups_path"):
+    elif error.setting == "backups_path" and typed.omits("backups_path"):
         locations = declared_repositories(session)
         if typed.policy_error is not None:
             error.message = typed.policy_error.message
-        elif locations and "because" not in error.message:  # keep a message that already gives a reason
+        elif locations and not error.says_why:
             error.message = f"--backups-path is required, because no policy names a repository for {name}"
         else:
             return
@@ -125,7 +130,7 @@ def _lacks_cluster(typed: TypedCommand, error: InvalidInput) -> bool:
     settings = session.settings
     if error.code == "kubeconfig.missing":
         return session.without_kubernetes
-    if not error.message.startswith(("--engine", "--namespace", "--cluster")) or session.via is not None:
+    if _missing_setting(error) not in {"engine", "namespace", "cluster"} or session.via is not None:
         return False
     if settings.text("cluster") or settings.resolved("engine").origin.is_particular:
         return session.without_kubernetes
