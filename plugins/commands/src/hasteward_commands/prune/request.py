@@ -234,7 +234,7 @@ class PruneRequest:
         further removal is suggested, because it could lose backups for nothing.
         """
         remaining = repository.snapshots()
-        has_tried_removal = len(remaining) < len(before) or error.message.startswith(restic.FORGETTING)
+        has_tried_removal = len(remaining) < len(before) or isinstance(error, restic.ForgetFailed)
         removable = [] if has_tried_removal else remaining
         error.hint = Hint.of_lines((error.hint, *self._space_hints(run, repository, removable)))
 

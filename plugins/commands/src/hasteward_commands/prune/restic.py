@@ -20,8 +20,6 @@ from hasteward_restic.process import Launcher
 #: the kernel limits the arguments to 2 MiB
 _IDS_AT_ONCE = 20_000
 FULL = "restic.full"
-#: begins the message of a failed `forget`
-FORGETTING = "forgetting"
 _NO_LOCK = "unable to create lock"
 _DELETING = "deleting unused data"
 #: The rounds of repacking are limited, because each reads all trees. The next prune continues the work.
@@ -33,6 +31,10 @@ _NO_REPACKING = ("prune", "--max-repack-size=0")
 _Recheck = Callable[[], None] | None
 
 
+class ForgetFailed(RunFailed):
+    """There is too little space even to remove snapshots."""
+
+
 def forget(launcher: Launcher, ids: Sequence[str], recheck: _Recheck = None) -> None:
     """Remove snapshots by their full ids; restic would have to look up shorter ones.
 
@@ -42,7 +44,7 @@ def forget(launcher: Launcher, ids: Sequence[str], recheck: _Recheck = None) -> 
     """
     for start in range(0, len(ids), _IDS_AT_ONCE):
         batch = ids[start : start + _IDS_AT_ONCE]
-        doing = f"{FORGETTING} {counted(len(batch), 'snapshot')}"
+        doing = f"forgetting {counted(len(batch), 'snapshot')}"
         space_error = _try_making_room(launcher, ["forget", *batch], doing, recheck)
         if not space_error:
             continue
@@ -53,7 +55,8 @@ def forget(launcher: Launcher, ids: Sequence[str], recheck: _Recheck = None) -> 
             if not remaining:
                 continue
             space_error = _try_restic(launcher, ["forget", *remaining], doing, recheck)
-        _raise_if_full(launcher, space_error)
+        if space_error:
+            _raise_if_full(launcher, ForgetFailed(space_error.message, code=FULL))
 
 
 def prune(launcher: Launcher) -> None:
