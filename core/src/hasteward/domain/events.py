@@ -12,11 +12,12 @@ WAIT_REPEAT_SECONDS = 15.0
 
 @dataclass(frozen=True, slots=True)
 class PhaseStarted:
-    """A named phase of the run begins. For `routine`, see `StepDone`."""
+    """A named phase of the run begins. For `routine` and `of_live_data`, see `StepDone`."""
 
     phase: str
     text: str
     routine: bool = field(default=False, compare=False, repr=False, kw_only=True)
+    of_live_data: bool = field(default=False, compare=False, repr=False, kw_only=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,12 +42,14 @@ class StepDone:
     it only with ``--verbose``. A step that explains a wait or changes live data is never routine.
 
     With `waiting`, the text says what the run is waiting for now. `Wait` repeats it as long as that lasts.
+    With `of_live_data`, it speaks of live data. A restore test leaves it out: a scratch server has none.
     """
 
     phase: str
     text: str
     routine: bool = field(default=False, compare=False, repr=False, kw_only=True)
     waiting: bool = field(default=False, compare=False, repr=False, kw_only=True)
+    of_live_data: bool = field(default=False, compare=False, repr=False, kw_only=True)
 
 
 @dataclass(frozen=True, slots=True)

@@ -59,7 +59,9 @@ class LiveCopy:
         """Dump the cluster under the restore's lock, and return the id of the proven snapshot."""
         context = self.context
         context.check_lease()
-        context.reporter.emit(PhaseStarted("restore", "backing up the live data (--no-keep-old skips this)"))
+        context.reporter.emit(
+            PhaseStarted("restore", "backing up the live data (--no-keep-old skips this)", of_live_data=True)
+        )
         layout = self.engine.layout(context.options)
         tags = replace(
             base_tags(context, self.cluster, SnapshotType.RECOVERED, layout.format),

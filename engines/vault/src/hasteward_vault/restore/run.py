@@ -97,7 +97,7 @@ def _keep_live_data(context: EngineContext, target: RestoreTarget) -> tuple[str,
             ", so that the restore cannot be undone",
             code="restore.keep",
         )
-    context.reporter.emit(StepDone("restore", f"the live data is kept in {target.kept}"))
+    context.reporter.emit(StepDone("restore", f"the live data is kept in {target.kept}", of_live_data=True))
     return (f"{target.leader}:{target.kept}",)
 
 

@@ -211,7 +211,9 @@ class _Restore:
         items = self.target.items
         if not self.server.scratch:
             for item in items:
-                self.context.reporter.emit(StepDone("restore", f"schema {item.names.live} is live"))
+                self.context.reporter.emit(
+                    StepDone("restore", f"schema {item.names.live} is live", of_live_data=True)
+                )
         self._grant(loading)
         schemas = read_schemas(self.context, self.server)
         _compare_object_counts(self.context, items, schemas)
@@ -321,7 +323,9 @@ class _Restore:
             keys = item.belongings.incoming
             report_lost_keys(self.context, self.server, self.source.manifest, table, keys)
         self.target.key_doubts.warn(self.context)
-        self.context.reporter.emit(StepDone("restore", f"table {name} of {names.live} is live"))
+        self.context.reporter.emit(
+            StepDone("restore", f"table {name} of {names.live} is live", of_live_data=True)
+        )
         return f"{names.live}.{name}"
 
     def _replace_rows(self, loading: LoadState) -> RestoreOutcome:

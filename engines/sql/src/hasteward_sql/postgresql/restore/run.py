@@ -150,7 +150,7 @@ def execute(context: EngineContext, target: PreparedRestore, source: RestoreSour
     """
     swap_context = target.swap_context
     loader = SnapshotLoader(context, target)
-    context.reporter.emit(PhaseStarted("restore", "loading beside the live databases"))
+    context.reporter.emit(PhaseStarted("restore", "loading beside the live databases", of_live_data=True))
     if target.as_superuser and swap_context.destination.login.superuser:
         text = "the dump is replayed as superuser: its functions can do anything"
         context.reporter.emit(Warned("restore.as_superuser", text))

@@ -269,7 +269,7 @@ class _Restore:
         unrecorded = () if self.options.keep_old else self.absent
         records = {path: record for path, record in self.site.records.items() if path not in unrecorded}
         begun = {path: record.begun(run.id, run.job) for path, record in records.items()}
-        context.reporter.emit(PhaseStarted("restore", "extracting beside the live files"))
+        context.reporter.emit(PhaseStarted("restore", "extracting beside the live files", of_live_data=True))
         try:
             store_records(context, where, begun)
             checks = self.stage.fill(self.targets)

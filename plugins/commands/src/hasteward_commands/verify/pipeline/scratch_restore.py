@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import errno
-import re
 from collections import deque
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
@@ -65,9 +64,9 @@ class _ScratchReporter:
         """Pass the event on, unless it is about live data, or about leftovers, which go with the server."""
         if isinstance(event, Warned) and event.code == "restore.left":
             return
-        mentions_live_data = isinstance(event, PhaseStarted | StepDone) and re.search(r"\blive\b", event.text)
-        if not mentions_live_data:
-            self.reporter.emit(event)
+        if isinstance(event, PhaseStarted | StepDone) and event.of_live_data:
+            return
+        self.reporter.emit(event)
 
 
 @dataclass(frozen=True, slots=True)

@@ -238,7 +238,9 @@ def drop_created(
         context.reporter.emit(Warned("restore.left", f"{text}; the next restore drops the databases"))
     elif not incomplete:
         context.reporter.emit(
-            StepDone("restore", "removed what was loaded: the live databases are unchanged")
+            StepDone(
+                "restore", "removed what was loaded: the live databases are unchanged", of_live_data=True
+            )
         )
 
 

@@ -183,7 +183,9 @@ def restore_table(
     ):
         return RestoreOutcome(planned_only=True)
 
-    context.reporter.emit(PhaseStarted("restore", f"loading {dumped.table} beside the live tables"))
+    context.reporter.emit(
+        PhaseStarted("restore", f"loading {dumped.table} beside the live tables", of_live_data=True)
+    )
     uses_load_role = destination.login.superuser and not options.as_superuser
     role = LoadRole.of(context.run.job) if uses_load_role else None
     # Checking a foreign key into the table may read the largest table of the database.
