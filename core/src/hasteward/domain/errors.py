@@ -235,6 +235,17 @@ class Held(Refused):
     """
 
     code = "undo.held"
+    _what_stays = ""
+
+    def keeping(self, what_stays: str) -> Self:
+        """Record what stays, as in ``db-2 stays fenced``, and return this error."""
+        self._what_stays = what_stays
+        return self
+
+    @property
+    def what_stays(self) -> str:
+        """What stays, without the reason. Unless `keeping` has said it, that is the message up to a colon."""
+        return self._what_stays or self.message.partition(": ")[0]
 
 
 class Overtaken(Refused):

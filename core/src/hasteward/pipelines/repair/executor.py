@@ -216,11 +216,10 @@ def warn_of_fence(run: RepairRun, held: Held) -> None:
 def add_fence_to_error(held: Held, error: BaseException) -> None:
     """Add to the error that ends the run what stays fenced, and which command to run next.
 
-    The reason, which follows the colon in the message of `held`, has been reported already.
+    The reason why it stays has been reported already.
     """
     if isinstance(error, HastewardError):
-        what_stays = held.message.partition(": ")[0]
-        error.message = f"{error.message}; {what_stays}"
+        error.message = f"{error.message}; {held.what_stays}"
         # The rollback has just made a triage, and its advice may begin with that of the error.
         if error.hint.startswith(Suggestion("triage")) or held.hint.startswith(error.hint):
             error.hint = held.hint

@@ -80,15 +80,16 @@ class RollbackGuard:
             why = await_primary(context, self.client, member, seconds)
         if why:
             cluster = self.client.cluster
+            stays = f"{member} stays fenced"
             raise Held(
-                f"{member} stays fenced: {why}, and the operator could promote {member} with too few commits",
+                f"{stays}: {why}, and the operator could promote {member} with too few commits",
                 hint=Hint(
                     commands.describe_pod(cluster, facts.current_primary),
                     "\n",
                     Suggestion("repair", cluster.flags),
                 ),
                 code="undo.held",
-            )
+            ).keeping(stays)
 
     def _operator_can_help(self, context: EngineContext, facts: ClusterFacts) -> bool:
         """Return whether the operator has the primary's pod to recreate, or an unfenced member to promote."""
@@ -121,7 +122,7 @@ class RollbackGuard:
             f"{stays}: the operator would rewind {names}, which may have commits that the primary lacks",
             hint=Suggestion("repair", self.client.cluster.flags),
             code="undo.held",
-        )
+        ).keeping(stays)
 
     def _members_started_by_undo(
         self, context: EngineContext, act: Act, record: Record, memo: Memo

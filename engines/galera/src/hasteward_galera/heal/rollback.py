@@ -139,11 +139,12 @@ class Rollback:
 
     def _held_error(self, why: str, hint: str = "") -> Held:
         """Build the error that says why the rollback leaves the fence in place."""
+        stays = f"MariaDB {self.client.cluster} stays suspended, and no new pod starts"
         return Held(
-            f"MariaDB {self.client.cluster} stays suspended, and no new pod starts: {why}",
+            f"{stays}: {why}",
             hint=hint or Suggestion("repair", self.client.cluster.flags),
             code="undo.held",
-        )
+        ).keeping(stays)
 
     def _read(self, context: EngineContext) -> Evidence:
         """Collect fresh evidence. Raise RunFailed if the pods cannot be listed."""
