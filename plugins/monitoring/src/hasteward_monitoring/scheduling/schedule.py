@@ -154,12 +154,17 @@ def time_zone(name: str) -> str:
     )
 
 
+def names_time_zone(text: str) -> bool:
+    """Return whether a schedule has ``TZ=`` or ``CRON_TZ=`` in it, which is not supported."""
+    return "TZ=" in text.upper()
+
+
 def _invalid(typed: str, why: str, fields: list[str]) -> InvalidInput:
     """Return the error for an invalid schedule, with a special hint if it has seconds or a time zone."""
     hint = 'write minute, hour, day of the month, month and day of the week, as in "0 2 * * *"'
     if len(fields) == len(_FIELDS) + 1:
         hint = f'there are no seconds; write "{" ".join(fields[1:])}"'
-    if "TZ=" in typed.upper():
+    if names_time_zone(typed):
         hint = "set the time zone in timeZone"
     return InvalidInput(
         f"{typed[:_MAX_QUOTED]!r} is not a schedule: {why}", hint=hint, code="schedule.invalid"

@@ -11,7 +11,13 @@ from hasteward.config.resolve import Origin, Resolved, Settings
 from hasteward.config.tables import Table
 from hasteward.domain.errors import InvalidInput
 from hasteward_hosts.jobs.settings import NEVER
-from hasteward_monitoring.scheduling.schedule import LOCAL_ZONE, UTC_ZONE, Schedule, time_zone
+from hasteward_monitoring.scheduling.schedule import (
+    LOCAL_ZONE,
+    UTC_ZONE,
+    Schedule,
+    names_time_zone,
+    time_zone,
+)
 
 
 def schedule_of(job: Table, own: Resolved | None, top: Settings) -> Schedule | None:
@@ -27,7 +33,9 @@ def schedule_of(job: Table, own: Resolved | None, top: Settings) -> Schedule | N
     try:
         return replace(Schedule.parse(str(given.value), name=platform.node()), zone=zone)
     except InvalidInput as error:
-        hint = error.hint.replace("timeZone", "time_zone, at the top of the file")
+        hint = error.hint
+        if names_time_zone(str(given.value)):
+            hint = "set the time zone in time_zone, at the top of the file"
         if own:
             raise job.wrong("schedule", error.message, hint, error.code) from None
         raise InvalidInput(f"{_place(given, top)}: {error.message}", hint=hint, code=error.code) from None
