@@ -22,7 +22,7 @@ from hasteward.domain.errors import (
     Unproven,
     Untried,
 )
-from hasteward.domain.events import Progress, Warned
+from hasteward.domain.events import PhaseStarted, Progress, StepDone, Warned
 from hasteward.domain.recovery.request import LATEST_VERIFIED
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter
 from hasteward.domain.snapshots.verdict import VerdictResult
@@ -257,6 +257,28 @@ def test_what_a_restore_leaves_in_the_scratch_server_is_no_warning(
     verify(world)
 
     assert [one for one in world.reporter.events if isinstance(one, Warned)] == [skipped]
+
+
+def test_a_drill_leaves_out_only_the_steps_that_are_marked_as_of_live_data(
+    world: ToyWorld, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    drill = world.engine.hooks.drill
+    events = (
+        PhaseStarted("restore", "loading beside the old rows", of_live_data=True),
+        StepDone("restore", "loaded the schema live"),
+        StepDone("restore", "the rows are in use", of_live_data=True),
+    )
+
+    def reporting(**arguments: Any) -> object:
+        for event in events:
+            arguments["context"].reporter.emit(event)
+        return drill(**arguments)
+
+    monkeypatch.setattr(world.engine.hooks, "drill", reporting)
+
+    verify(world)
+
+    assert [event for event in world.reporter.events if event in events] == [events[1]]
 
 
 def test_a_drill_that_could_not_be_tried_leaves_the_earlier_verdict(world: ToyWorld) -> None:

@@ -1,0 +1,54 @@
+"""A failure of MongoDB's tools is shortened to its cause, and gets a remedy."""
+
+from __future__ import annotations
+
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from hasteward import HostRef, RunFailed
+from hasteward_sql.address import Address
+from hasteward_standalone.mongo.collect.client import Client
+from hasteward_standalone.mongo.collect.lock import _HOLD
+
+LOG = "10:00\tpreparing\n10:01\tFailed: not authorized on shop\n10:01\t0 documents restored"
+
+
+def explained(status: int, stderr: str) -> RunFailed:
+    failure = RunFailed(f"the load in a exited with {status}: {stderr}").of_program(
+        "the load", status, stderr
+    )
+    with pytest.raises(RunFailed) as caught, Client(HostRef(), "sha256", Address()).explaining_errors():
+        raise failure
+    return caught.value
+
+
+def test_the_log_of_a_tool_is_shortened_to_its_cause() -> None:
+    error = explained(1, LOG)
+
+    assert error.message == "the load in a exited with 1: not authorized on shop"
+    assert error.hint == "a backup needs the role backup; a restore needs the role restore too"
+
+
+def test_a_killed_tool_keeps_its_log_and_points_to_memory() -> None:
+    error = explained(137, LOG)
+
+    assert error.message.endswith(LOG)
+    assert "lack of memory" in error.hint
+
+
+@pytest.mark.parametrize("shell", [("dash",), ("bash",), ("busybox", "sh")], ids=" ".join)
+@pytest.mark.parametrize(("log", "cause"), [(LOG, "not authorized on shop"), ("no\ncause", "no\ncause")])
+def test_a_failed_claim_of_the_lock_reports_only_its_cause(
+    shell: tuple[str, ...], log: str, cause: str, tmp_path: Path
+) -> None:
+    tool = tmp_path / "mongorestore"
+    tool.write_text(f"#!/bin/sh\necho '{log}' >&2; exit 1\n")
+    tool.chmod(0o755)
+    script = f"PATH={tmp_path}:$PATH; exec 7</dev/null\n{_HOLD}"
+    argv = [*shell, "-c", script, "sh", "claim", "tick", "tock", "release", "mongorestore", "mongorestore"]
+
+    ended = subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
+
+    assert (ended.returncode, ended.stderr) == (1, f"mongorestore exited with 1: {cause}\n")
