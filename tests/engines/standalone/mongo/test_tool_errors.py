@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from hasteward import HostRef, RunFailed
+from hasteward import Algorithm, HostRef, RunFailed
 from hasteward_sql.address import Address
 from hasteward_standalone.mongo.collect.client import Client
 from hasteward_standalone.mongo.collect.lock import _HOLD
@@ -19,7 +19,10 @@ def explained(status: int, stderr: str) -> RunFailed:
     failure = RunFailed(f"the load in a exited with {status}: {stderr}").of_program(
         "the load", status, stderr
     )
-    with pytest.raises(RunFailed) as caught, Client(HostRef(), "sha256", Address()).explaining_errors():
+    with (
+        pytest.raises(RunFailed) as caught,
+        Client(HostRef(), Algorithm.SHA256, Address()).explaining_errors(),
+    ):
         raise failure
     return caught.value
 

@@ -160,6 +160,10 @@ def test_without_a_memory_due_is_refused(machine: Machine, monkeypatch: pytest.M
     [
         ('[jobs.check]\nschedule = "61 * * * *"', "line 6: '61 * * * *' is not a schedule: the minute '61'"),
         ('default_schedule = "daily"\n[jobs.check]', "line 5: 'daily' is not a schedule"),
+        (
+            '[jobs.check]\nschedule = "TZ=UTC 0 2 * * *"',
+            "set the time zone in time_zone, at the top of the file",
+        ),
         ("[jobs.check]\ntimeout = 0", "line 6: timeout: 0 is not a number of seconds from 0.001 to 2000000"),
         ('[jobs.backup]\nbefore_backup = "true"', "line 6: [jobs.backup] has no setting 'before_backup'"),
     ],
