@@ -137,12 +137,12 @@ class EngineInfo:
     `options_of` reverses the hook `layout`, so that a snapshot's id implies the options that the snapshot was
     made with.
 
-    Without Kubernetes: `via` means that the engine can also dump and restore on a host (``--via``). A repair
-    always needs Kubernetes, because its journal is stored there. `local` decides from the engine's options
-    whether a run without ``--via`` is meant for this machine instead of Kubernetes. `remote` decides whether
-    the options may name a server on another machine. `locks` means that the engine locks its target itself,
-    so that a run need not lock the whole host against runs for other clusters. `services` are the systemd
-    units of the engine's servers, which the timer waits for at boot.
+    Without Kubernetes: `via` means that the engine also works on a host (``--via``), where a repair keeps its
+    journal in hasteward's state folder. `local` decides from the engine's options whether a run without
+    ``--via`` is meant for this machine instead of Kubernetes. `remote` decides whether the options may name a
+    server on another machine. `locks` means that the engine locks its target itself, so that a run need not
+    lock the whole host against runs for other clusters. `services` are the systemd units of the engine's
+    servers, which the timer waits for at boot.
 
     Restores: `dropped_tables` means that the engine accepts `RestoreOptions.table` without `rename`. It is
     not a `Feature`, because engines that declare all features would get it unintentionally.

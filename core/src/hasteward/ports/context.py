@@ -545,7 +545,7 @@ class PutBack:
 
 
 class Journal(Protocol):
-    """The record of one treatment, stored in the cluster before and after each act."""
+    """The record of one treatment, stored before and after each act."""
 
     @property
     def record(self) -> Record:

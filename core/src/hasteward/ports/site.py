@@ -91,7 +91,7 @@ class Site(Protocol):
         """Return whether the cluster has a journal whose runs are known to be dead."""
 
     def require_admission(self, context: EngineContext, cluster: ClusterRef, plan: RepairPlan) -> None:
-        """Raise Refused if a pod or PVC that the plan creates, or needs recreated, would not come."""
+        """Raise if the site cannot carry the plan: a pod or PVC would not come, or a journal has no place."""
 
     def abandoned_helpers(self, context: EngineContext, cluster: ClusterRef) -> list[str]:
         """Return the names of the helper pods that dead runs have left on the cluster."""

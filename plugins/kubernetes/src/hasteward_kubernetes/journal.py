@@ -13,7 +13,7 @@ from datetime import datetime
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
 from hasteward.domain.suggestion import kubectl
-from hasteward.pipelines.common.journal import records_in
+from hasteward.pipelines.common.journal import has_only_postponed, records_in
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import CONFIG_MAPS, ApiConflict, ApiNotFound, Json, Kubernetes
 from hasteward.ports.site import JournalConflict, JournalContent
@@ -143,13 +143,12 @@ def journal_summary(kubernetes: Kubernetes, cluster: ClusterRef) -> JournalSumma
     if content.resumed_by:
         workers.add(content.resumed_by)
     created = body["metadata"].get("creationTimestamp")
-    has_ended = all(record.forward and record.over for record in records if record.begun)
     return JournalSummary(
         run=records[-1].run,
         workers=frozenset(workers),
         created=datetime.fromisoformat(created) if created else None,
         held=content.held,
-        only_postponed=has_ended and any(record.postponed for record in records),
+        only_postponed=has_only_postponed(records),
     )
 
 

@@ -4,15 +4,17 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from hasteward.domain.errors import ProgramMissing, Refused
 from hasteward.ports.host import HostRef
 from hasteward.ports.kubernetes import ExecStream
+from hasteward.ports.site import JournalConflict
 from hasteward_testing.faults import no_fault
 from hasteward_testing.streams import FakeExec, Result, StreamFault, fault_of
+from hasteward_via.journal_files import JournalFiles
 from hasteward_via.processes import HostProcesses
 
 #: in the scripts that create and remove the folder of a scratch server
@@ -27,8 +29,9 @@ class FakeHost:
     """Implements `Host`. `program` answers every command, like in a pod of `FakeKubernetes`.
 
     `place` is the host that a `World` uses. `on_call` is called with the name of every call (``host.run``,
-    ``host.lock``, ``exec.receive``) and may raise; `faults` break streams. `locked` are the hosts that are
-    locked now. If the client disconnects, the process sees a normal end of file, as with docker or ssh.
+    ``host.lock``, ``host.journal.write``, ``exec.receive``) and may raise; `faults` break streams. `locked`
+    are the hosts that are locked now. If the client disconnects, the process sees a normal end of file, as
+    with docker or ssh. `journals` has the journals of repairs by file name, in place of the state folder.
 
     With `real_scratch`, the scratch server of `on_this_machine` really runs, for `DrillConformance`.
     """
@@ -40,7 +43,13 @@ class FakeHost:
     locked: set[HostRef] = field(default_factory=set)
     execs: int = 0
     real_scratch: bool = False
+    journals: dict[str, bytes] = field(default_factory=dict)
     _readers: list[tuple[HostRef, str]] = field(default_factory=list, init=False)
+
+    @property
+    def journal_files(self) -> JournalFiles:
+        """The way in which a repair reads and writes `journals`."""
+        return _JournalsInMemory(self)
 
     @contextlib.contextmanager
     def run(self, host: HostRef, argv: Sequence[str], *, stall_seconds: float) -> Iterator[ExecStream]:
@@ -89,3 +98,30 @@ class FakeHost:
             return self.program(host, argv, stdin)
         except FileNotFoundError as error:
             raise ProgramMissing(f"{error.filename} cannot be started", code="via.program") from error
+
+
+@dataclass(frozen=True, slots=True)
+class _JournalsInMemory:
+    """Implements `JournalFiles` in `FakeHost.journals`. Every access is a call that can fail or be killed."""
+
+    host: FakeHost
+
+    def path(self, name: str) -> str:
+        return f"/state/hasteward/journals/{name}"
+
+    def require_writable(self) -> None:
+        self.host.on_call("host.journal.check")
+
+    def read(self, name: str) -> bytes | None:
+        self.host.on_call("host.journal.read")
+        return self.host.journals.get(name)
+
+    def write(self, name: str, content: bytes, *, expected: Collection[bytes | None]) -> None:
+        self.host.on_call("host.journal.write")
+        if self.host.journals.get(name) not in expected:
+            raise JournalConflict
+        self.host.journals[name] = content
+
+    def remove(self, name: str) -> None:
+        self.host.on_call("host.journal.remove")
+        self.host.journals.pop(name, None)

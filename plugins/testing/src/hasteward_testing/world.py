@@ -198,7 +198,9 @@ class World:
 
     @property
     def unfinished(self) -> bool:
-        """Whether a repair has left its journal in the cluster."""
+        """Whether a repair has left its journal."""
+        if self.host is not None:
+            return bool(self.host.journals)
         key = (CONFIG_MAPS.title, self.cluster.namespace, journal_name(self.cluster))
         return key in self.kubernetes.objects
 
@@ -230,7 +232,7 @@ class World:
         undone. ``helpers=False`` leaves out helper pods, which end by themselves and are deleted by the next
         run.
         """
-        objects = []
+        objects: list[list[Any]] = []
         for key, body in sorted(self.kubernetes.objects.items()):
             kind, _, name = key
             if not lease and kind == LEASES.title:
@@ -238,6 +240,8 @@ class World:
             if not helpers and name in self.helpers:
                 continue
             objects.append([list(key), body if versions else _unversioned(body)])
+        if self.host is not None:
+            objects += [[name, text.decode()] for name, text in sorted(self.host.journals.items())]
         return Picture(
             objects=json.dumps(objects, sort_keys=True, indent=1),
             content=copy.deepcopy(self.content()),

@@ -59,7 +59,7 @@ def guarded(
 def _refuse_without_lock() -> None:
     """Raise Refused. This stands in for the check of the Lease until a plan was approved."""
     raise Refused(
-        "the plan was not approved, so no Lease is held and nothing may be changed",
+        "the plan was not approved, so the cluster is not locked and nothing may be changed",
         hint="run it again, without --dry-run",
         code="lease.none",
     )

@@ -81,6 +81,12 @@ def records_in(content: JournalContent, store: JournalStore) -> tuple[Record, ..
     return records
 
 
+def has_only_postponed(records: Sequence[Record]) -> bool:
+    """Return whether the journal's run has ended normally with some acts postponed, and nothing is fenced."""
+    has_ended = all(record.forward and record.over for record in records if record.begun)
+    return has_ended and any(record.postponed for record in records)
+
+
 class StoredJournal:
     """The stored journal. `records` holds one record for each treatment, in order; never empty."""
 

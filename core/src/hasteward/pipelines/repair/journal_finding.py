@@ -56,7 +56,7 @@ def with_unfinished_repair(context: EngineContext, report: TriageReport) -> Tria
 def _is_interrupted(context: EngineContext, report: TriageReport) -> bool:
     """Return whether the run that has left the repair's journal is known to be dead.
 
-    The answer is False if that cannot be read, and for up to a minute after a kill, until the Lease expires.
+    The answer is False if that cannot be read, and in Kubernetes until the dead run's Lease has expired.
     """
     try:
         return site_of(context).is_repair_interrupted(context, report.cluster)

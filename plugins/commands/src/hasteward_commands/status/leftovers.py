@@ -5,8 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from datetime import datetime
 
+from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.suggestion import Suggestion
+from hasteward.pipelines.common.journal import load_journal
+from hasteward.pipelines.common.site import site_of
+from hasteward.ports.context import EngineContext
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import CONFIG_MAPS, LEASES, Kubernetes
 from hasteward_kubernetes.interrupted_runs import OpenRepair, abandoned_scratch, open_repair
@@ -74,6 +78,18 @@ def has_traces(cluster: FoundCluster) -> bool:
     shows whether the cluster's journal and Leases are worth reading.
     """
     return cluster.failover_off or bool(cluster.scratch_clusters) or DeadRuns.published(cluster) != DeadRuns()
+
+
+def host_repair_facts(context: EngineContext, cluster: ClusterRef, flags: str) -> list[Fact]:
+    """Return the interrupted repair of a cluster on a host, or why one cannot be ruled out."""
+    try:
+        journal = load_journal(context, cluster)
+        if journal is None or not site_of(context).is_repair_interrupted(context, cluster):
+            return []
+    except HastewardError as error:
+        summary = "repair may be unfinished"
+        return [Obstacle(REPAIR, "repair.unread", summary, error.message, error.hint, unread=True)]
+    return [InterruptedRepair(journal.run, flags, held=journal.held)]
 
 
 def leftover_facts(api: Kubernetes, cluster: FoundCluster, flags: str, now: datetime) -> list[Fact]:

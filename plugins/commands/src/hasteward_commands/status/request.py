@@ -23,7 +23,7 @@ from hasteward.ports.kubernetes import NO_KUBERNETES
 from hasteward.ports.request import Access, ClusterRequest
 from hasteward_commands.permissions import connect
 from hasteward_commands.status.health import check_health, check_health_with_timeout, published_health
-from hasteward_commands.status.leftovers import has_traces, leftover_facts
+from hasteward_commands.status.leftovers import has_traces, host_repair_facts, leftover_facts
 from hasteward_commands.status.point_in_time import (
     RecoveryCheck,
     check_recovery,
@@ -297,17 +297,24 @@ def _report_unknown_cluster(run: Execution, name: str, data: StatusData) -> None
 def _interrupted_repairs_of_named(
     run: Execution, rows: Sequence[ClusterStatusData], named: Mapping[str, ClusterRequest]
 ) -> list[Evidence]:
-    """Look for an interrupted repair on each cluster of the configuration whose failover is off.
+    """Look for an interrupted repair on the configuration's clusters that are on a host or lack failover.
 
     A repair pauses the database's operator, and leaves it paused if it dies. `row.table` is the cluster's
     name in the configuration. Each cluster is read with its own access, as it may be in another Kubernetes.
     """
     evidence = []
     for row in rows:
-        if row.table and row.failover_off:
-            request = named[row.table]
+        if not row.table:
+            continue
+        request = named[row.table]
+        flags = Flags(cluster=row.table)
+        if request.via is not None:
+            engine = run.plugins.engines.get(request.cluster.engine)
+            if engine and engine.supports(Capability.HEAL):
+                facts = host_repair_facts(run.context(request), request.cluster, flags)
+                evidence.append(Evidence(request.cluster, tuple(facts)))
+        elif row.failover_off:
             cluster = FoundCluster(request.cluster, failover_off=True)
-            flags = Flags(cluster=row.table)
             facts = leftover_facts(run.kubernetes(request.access), cluster, flags, run.clock.now())
             evidence.append(Evidence(request.cluster, tuple(facts)))
     return evidence

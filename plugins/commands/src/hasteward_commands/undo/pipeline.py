@@ -42,8 +42,6 @@ def needed_capabilities(
     supported = capabilities(engine)
     if supported != (Capability.HEAL, Capability.RESTORE):
         return supported
-    if context.via is not None:  # A repair needs Kubernetes for its journal.
-        return (Capability.RESTORE,)
     return (Capability.HEAL,) if _has_unfinished_repair(context, cluster) else (Capability.RESTORE,)
 
 
@@ -72,7 +70,7 @@ def undo(
         return undo_repair(engine, context, cluster, run, force=force)
     spec = engine.require(Capability.RESTORE)
     can_repair = engine.supports(Capability.HEAL)
-    if can_repair and context.via is None:
+    if can_repair:
         result = _try_undo_repair(engine, context, cluster, run, force=force)
         if result.run:
             return result
