@@ -50,6 +50,8 @@ def backup(
         return
     if any(gap.code == REJECTED for gap in data.gaps):
         yield f"{paint.bad('Snapshot ' + data.snapshot[:8])} is saved, but does not count as `latest`"
+    elif data.not_proven:
+        yield f"{paint.good('Snapshot ' + data.snapshot[:8])} is saved"
     else:
         yield f"{paint.good('Snapshot ' + data.snapshot[:8])} is saved and proven"
     yield from facts(_snapshot_facts(data, paint, members=members, verbose=verbose))

@@ -132,6 +132,9 @@ def _latest_data_phrase(data: TriageData) -> str:
     if authority is not Authority.PROVABLE:
         return _AUTHORITY_PROBLEMS[authority]
     names = [primary for primary in data.primaries if primary in data.newest] or data.newest
+    if not names and len(data.members) == 1 and not data.healthy:
+        (member,) = data.members
+        return f"{member.member} is {member.health.replace('_', ' ')}"
     if not names:
         return "the member with the latest data is known"
     verb = "has" if len(names) == 1 else "have"

@@ -19,7 +19,7 @@ from hasteward.ports.context import (
     DumpSink,
     EngineContext,
 )
-from hasteward.ports.kubernetes import PodRef
+from hasteward.ports.kubernetes import PodRef, StreamStalled
 from hasteward_kit.processes.orphans import end_orphans
 from hasteward_kit.processes.sections import SectionWriter
 from hasteward_kit.simple.commands import Script, script_for
@@ -29,6 +29,10 @@ from hasteward_kit.simple.room import room_on_disk, rooms_in_pod
 from hasteward_kit.simple.target import SimpleTarget, TargetState
 
 _ONLY_THE_STATUS = "that the dump is whole: only the exit status of dump_command says so"
+_SILENT_COMMAND = (
+    "if dump_command is silent for that long, as while it writes a file, raise --stall-timeout above that"
+    " time; otherwise check the server and the network"
+)
 
 
 def dump(
@@ -84,7 +88,13 @@ class _DumpWriter:
         """Write the output of `script`. Raises Unproven if a restore has run meanwhile."""
         target = self._target
         marker = self._engine.end_marker
-        self.sections.stream("data", "", target.place, script.argv, end_marker=marker, feed=script.feed)
+        try:
+            self.sections.stream("data", "", target.place, script.argv, end_marker=marker, feed=script.feed)
+        except Unproven as error:
+            # Unlike a load, a dump gets no heartbeat: a client that hangs would block all later backups.
+            if isinstance(error.__cause__, StreamStalled):
+                error.hint = _SILENT_COMMAND
+            raise
         if target.look().last_load != self._state.last_load:
             raise Unproven(
                 f"a restore of {target.cluster} has run during the dump, so nothing is saved",
