@@ -124,6 +124,8 @@ def known() -> Mapping[str, str]:
 class World:
     """Functions that create the adapters; tests pass their own. Engines cannot have options with `reserved`
     names.
+
+    ``hasteward.testing.World`` is another class: a cluster on fakes, for the tests of an engine.
     """
 
     entry_points: Callable[[], Iterable[EntryPoint]] = installed_entry_points

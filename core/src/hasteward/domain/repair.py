@@ -32,6 +32,8 @@ RECREATED = "recreated"
 class RepairRequest:
     """What a user asks of a repair. Engines need it only in tests, for `repairs` and ``World.repair``.
 
+    ``hasteward.app.front.RepairRequest`` is another class, with which a program runs a repair.
+
     `instance` is the ordinal of the member to overwrite; None means every member that needs a repair.
     `promote` is the ordinal of the member whose data stays; only one of the two can be given.
 

@@ -64,7 +64,10 @@ def fault_of(faults: Iterable[StreamFault], argv: Sequence[str], nth: int) -> St
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """The output and exit status of a fake program."""
+    """The output and exit status of a fake program.
+
+    ``hasteward.Result`` is another class: the base of a command's result.
+    """
 
     stdout: bytes = b""
     stderr: bytes = b""

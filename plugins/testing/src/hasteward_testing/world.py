@@ -82,6 +82,8 @@ class World:
     `read` returns the content of a database, or of a table of it if one is named; None if it does not exist.
 
     The defaults of the engine's options are not filled in: `options` needs every one that a hook reads.
+
+    ``hasteward.app.front.World`` is another class: the adapters of a real run.
     """
 
     cluster: ClusterRef

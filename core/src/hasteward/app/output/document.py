@@ -25,6 +25,7 @@ class Result:
     """The base class of a command's result, which is a dataclass: ``--output json`` prints its fields.
 
     Their names become camelCase. Pydantic generates the JSON Schema from their types.
+    ``hasteward.testing.Result`` is another class: the output of a fake program.
     """
 
     __slots__ = ()

@@ -118,6 +118,8 @@ class RepairRequest:
 
     Without a `repository`, nothing is saved first. The exception is `unset`, the error that explains why no
     repository is configured: it is raised if the repair has to save something.
+
+    ``hasteward.RepairRequest`` is another class, which the tests of an engine use.
     """
 
     command: ClassVar[str] = "repair"
