@@ -87,7 +87,7 @@ def test_it_backs_up_and_restores_as_the_user_of_the_image_on_a_read_only_root(s
 
 
 def test_the_dockerfile_of_the_manual_adds_an_engine(sandbox: list[str], toy: Path, tmp_path: Path) -> None:
-    page = (ROOT / "docs/developers/engines.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs/developers/engine-operator.md").read_text(encoding="utf-8")
     (install,) = re.findall(r"^RUN (.*)", page, re.MULTILINE)
     wheels = ["wheel", "--no-deps", "--wheel-dir", tmp_path / "root/wheels", toy, "pip"]
     subprocess.run([sys.executable, "-m", "pip", *wheels], check=True)

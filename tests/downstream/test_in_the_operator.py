@@ -23,8 +23,8 @@ pytestmark = [
     pytest.mark.skipif(not shutil.which("helm"), reason="needs helm, which tools/setup fetches"),
 ]
 ROOT = Path(__file__).parents[2]
-PAGE = (ROOT / "docs/developers/engines.md").read_text(encoding="utf-8")
-#: The last code block of each language; the section on the operator ends the page.
+PAGE = (ROOT / "docs/developers/engine-operator.md").read_text(encoding="utf-8")
+#: The last code block of each language.
 SNIPPETS = dict(re.findall(r"^```(\w+)\n(.*?)^```", PAGE, re.MULTILINE | re.DOTALL))
 GROUP = "clinic.hasteward.prplanit.com"
 SERVER = r"printf '# version 7\ncolour=blue\n# end\n' >/data/store; exec sleep infinity"

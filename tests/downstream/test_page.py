@@ -1,15 +1,16 @@
-"""The page on engines shows the toy's files as they are, or links to them."""
+"""The pages on engines show the toy's files as they are, or link to them."""
 
 from __future__ import annotations
 
 import re
 from pathlib import Path
 
-PAGE = Path(__file__).parents[2] / "docs" / "developers" / "engines.md"
+FOLDER = Path(__file__).parents[2] / "docs" / "developers"
 
 
 def test_every_file_of_the_toy_is_shown_as_it_is_or_linked(toy: Path) -> None:
-    page = PAGE.read_text(encoding="utf-8").partition("## An engine on the hooks")[2]
+    page = (FOLDER / "engines.md").read_text(encoding="utf-8").partition("## Go further")[2]
+    page += "".join(path.read_text(encoding="utf-8") for path in sorted(FOLDER.glob("engine-*.md")))
     shown = re.findall(r"^```(?:toml|python)\n(.*?)^```", page, re.MULTILINE | re.DOTALL)
     files = {
         path.relative_to(toy).as_posix(): path.read_text(encoding="utf-8")

@@ -9,8 +9,14 @@ import subprocess
 import sys
 from collections.abc import Callable
 from pathlib import Path
+from types import ModuleType, SimpleNamespace
 
 import pytest
+
+import hasteward
+from hasteward.hookspecs import PLUGIN_GROUP
+from hasteward.plugins import built_in, load
+from hasteward.testing import FakeEntryPoint
 
 PLUGIN = Path(__file__).with_name("hasteward-weights")
 PAGE = Path(__file__).parents[2] / "docs" / "developers" / "plugins.md"
@@ -22,6 +28,23 @@ def test_the_page_shows_its_files() -> None:
 
     assert shown == [path.read_text(encoding="utf-8") for path in files]
     assert len("".join(shown[1:]).splitlines()) < 60
+
+
+def test_the_hook_that_the_page_declares_reaches_a_plugin_that_also_loads_without_it() -> None:
+    section = PAGE.read_text("utf-8").partition("## Declare a hook of your own")[2]
+    modules = []
+    for code in re.findall(r"^```py\n(.*?)^```", section, re.MULTILINE | re.DOTALL)[:2]:
+        module = ModuleType("example")
+        vars(module)["hw"] = hasteward
+        exec(code, vars(module))  # noqa: S102  the code of our own page
+        modules.append(module)
+    declaring = FakeEntryPoint("prices", modules[0], group=PLUGIN_GROUP)
+    implementing = FakeEntryPoint("cloud", modules[1], group=PLUGIN_GROUP)
+
+    run = SimpleNamespace(plugins=load([declaring, implementing], after=built_in()))
+
+    assert modules[0].total_price(run, 2) == 6
+    assert not load([implementing], after=built_in()).broken
 
 
 @pytest.mark.servers

@@ -15,7 +15,7 @@ import pytest
 from hasteward_testing.conformance import TriageConformance
 
 ROOT = Path(__file__).parents[2]
-PAGE = ROOT / "docs" / "developers" / "engines.md"
+PAGE = ROOT / "docs" / "developers" / "engine-kubernetes.md"
 
 
 @pytest.fixture

@@ -45,7 +45,7 @@ def conformance() -> Iterator[str]:
     yield "To test an engine, subclass these classes. An engine is listed if it passes the tests on fakes."
     yield "It is called supported if it also passes the tests on real servers."
     yield "Tests of a feature that the engine lacks are skipped, with the engine's reason."
-    yield "[Write an engine](engines.md) shows how to run both kinds of tests."
+    yield "[Test an engine](engine-tests.md) shows how to run both kinds of tests."
     yield ""
     yield "The tests check the contract of the [hooks](hooks.md)."
     yield "On fakes, every call is made to fail once with each kind of error,"

@@ -16,7 +16,7 @@ def hooks() -> Iterator[str]:
     yield "# Hooks"
     yield links.prose(contract.__doc__)
     yield ""
-    yield "The types are in the [Python API](api.md). [Write an engine](engines.md) and"
+    yield "The types are in the [Python API](api.md). [The four hooks](four-hooks.md) and"
     yield "[Write a plugin](plugins.md) show the hooks in use.\n"
     for spec in (contract.EngineSpec, contract.ObserverSpec, contract.PluginSpec):
         yield f"## {spec.__name__}\n\n{links.prose(spec.__doc__)}\n"

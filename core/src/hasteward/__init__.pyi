@@ -63,6 +63,7 @@ from .ports.context import HealRequest as HealRequest
 from hasteward_kit.repair.steps import walk as walk
 from hasteward_kit.repair.steps import StepHandler as StepHandler
 from .domain.repair import Record as Record
+from .domain.errors import Overtaken as Overtaken
 
 # Hooks of other plugins
 from hasteward_kit.contract import PluginSpec as PluginSpec
@@ -320,7 +321,6 @@ from .domain.errors import SourceLost as SourceLost
 from .domain.lost_connection import ConnectionLost as ConnectionLost
 from .domain.errors import Untried as Untried
 from .domain.errors import Held as Held
-from .domain.errors import Overtaken as Overtaken
 
 # Point-in-time recovery
 from hasteward_pitr.port import RecoveryOptions as RecoveryOptions
