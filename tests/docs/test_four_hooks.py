@@ -164,4 +164,4 @@ def test_a_repair_on_a_host_that_uses_the_api_server_is_not_conformant(tmp_path:
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
 
     assert done.returncode == 1
-    assert "AssertionError: lagging: a repair on a host has used the API server" in done.stdout
+    assert "InvalidInput: this engine's repair needs Kubernetes" in done.stdout

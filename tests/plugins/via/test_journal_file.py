@@ -65,7 +65,12 @@ def test_looking_for_a_journal_and_checking_a_plan_create_nothing(state: Path) -
 
 @pytest.mark.parametrize("verb", ["repair", "undo"])
 @pytest.mark.parametrize(
-    ("prefix", "flag"), [((), "''"), (("docker", "exec", "a b"), "'docker exec '\"'\"'a b'\"'\"''")]
+    ("prefix", "flag"),
+    [
+        ((), "''"),
+        (("env", "TOKEN=abc"), "'env TOKEN=***'"),
+        (("docker", "exec", "a b"), "'docker exec '\"'\"'a b'\"'\"''"),
+    ],
 )
 def test_another_prefix_is_refused_with_the_recorded_one(
     verb: str, prefix: tuple[str, ...], flag: str

@@ -12,11 +12,11 @@ from __future__ import annotations
 
 import hashlib
 import json
-import shlex
 from dataclasses import dataclass
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
+from hasteward.domain.hosts.command_secrets import masked_line
 from hasteward.domain.hosts.prefix import ssh_destination
 from hasteward.domain.suggestion import Hint, ShellCommand, Suggestion
 from hasteward.ports.context import EngineContext
@@ -93,7 +93,7 @@ class FileStore:
         """
         current = _Route.of(context)
         verb = "undo" if context.run.command == "undo" else "repair"
-        command = Suggestion(verb, self._cluster.flags, via=shlex.join(recorded.prefix))
+        command = Suggestion(verb, self._cluster.flags, via=masked_line(recorded.prefix))
         if recorded.machine != current.machine and not ssh_destination(recorded.prefix):
             raise Refused(
                 f"the unfinished repair of {self._cluster} was begun on the machine {recorded.machine}",

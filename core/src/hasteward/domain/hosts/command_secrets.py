@@ -49,7 +49,12 @@ def masked_text(command: str) -> str:
     """Return the command line with its secrets replaced by ``***``, or unchanged if it has none."""
     words = _split(command)
     masked = masked_words(words)
-    return command if masked == words else " ".join(map(_quoted, masked))
+    return command if masked == words else masked_line(masked)
+
+
+def masked_line(masked: Sequence[str]) -> str:
+    """Join words that are masked already to a command line."""
+    return " ".join(map(_quoted, masked))
 
 
 def _quoted(word: str) -> str:

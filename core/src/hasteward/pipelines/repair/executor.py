@@ -24,6 +24,7 @@ from hasteward.pipelines.backup.escrow import Escrow
 from hasteward.pipelines.common.approval import guarded
 from hasteward.pipelines.common.helper_failures import helper_failure
 from hasteward.pipelines.common.journal import StoredJournal, StoredTreatment, create_journal
+from hasteward.pipelines.common.site import confined_to_site
 from hasteward.pipelines.triage.run import triage_once
 from hasteward.plugins import Engine
 from hasteward.ports.context import Depth, Direction, EngineContext, HealRequest
@@ -43,6 +44,7 @@ class RepairRun:
     is_guarded: bool = False
 
     def __post_init__(self) -> None:
+        self.context = confined_to_site(self.context)
         self.escrow = Escrow(self.engine, self.context, self.cluster, self.repository)
 
     @contextlib.contextmanager

@@ -23,7 +23,7 @@ from hasteward_testing.world import World
 class HealConformance(Conformance):
     """The hooks `plan` and `heal`, called through the repair operation with its gates and its journal.
 
-    If `world()` has a `host`, the repair runs as with ``--via``, and must not use the API server.
+    If `world()` has a `host`, the repair runs as with ``--via``, and cannot use the API server.
     """
 
     #: unhealthy states, each with the request that repairs it
@@ -53,9 +53,6 @@ class HealConformance(Conformance):
             world = self.world(state)
             content = world.content()
             residue = world.residue()
-            api_calls: list[str] = []
-            if world.host is not None:
-                world.kubernetes.on_call = api_calls.append
 
             result = world.repair(engine, request)
 
@@ -70,7 +67,6 @@ class HealConformance(Conformance):
             assert (world.content(), world.residue()) == (content, residue), state
             assert not world.unfinished, state
             assert world.helpers == [], state
-            assert api_calls == [], f"{state}: a repair on a host has used the API server"
 
     def test_a_healthy_cluster_is_left_alone(self) -> None:
         """Without `force`, a repair changes nothing."""

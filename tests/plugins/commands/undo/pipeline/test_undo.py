@@ -12,10 +12,11 @@ from hasteward.domain.capability import Capability
 from hasteward.domain.errors import InvalidInput, Refused
 from hasteward.domain.events import Warned
 from hasteward.domain.plan import Plan
-from hasteward.domain.repair import Entry, Record, Target
+from hasteward.domain.repair import Entry, Record, RepairRequest, Target
 from hasteward.domain.report import Remediation
 from hasteward.pipelines.common.journal import create_journal
 from hasteward.pipelines.repair.rollback import UndoResult
+from hasteward.pipelines.repair.run import repair
 from hasteward.ports.context import EngineContext, PutBack
 from hasteward.ports.host import HostRef
 from hasteward.ports.kubernetes import CONFIG_MAPS, ApiForbidden
@@ -179,12 +180,9 @@ def test_undo_of_a_named_restore_reports_why_it_is_refused(run: str, asks: bool)
 
 def test_a_repair_on_a_host_writes_no_journal_into_a_kubernetes_cluster() -> None:
     world = ToyWorld("torn").on_a_host()
-    context = replace(world.context(), kubernetes=cast("Any", None))
     before = world.picture()
 
-    create_journal(context, world.cluster, ())
+    with pytest.raises(InvalidInput, match="it does not work with --via"):
+        repair(world.engine, world.context(), world.cluster, None, RepairRequest(escrow=False))
 
-    assert world.host is not None
-    assert len(world.host.journals) == 1
-    world.host.journals.clear()
     assert world.picture() == before
