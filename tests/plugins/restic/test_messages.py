@@ -26,6 +26,7 @@ def _snapshot(number: int, **more: Any) -> dict[str, Any]:
 
 def test_ten_thousand_snapshots_take_less_memory_than_twice_their_text() -> None:
     text = json.dumps([_snapshot(number) for number in range(10_000)]).encode()
+    list(parse_snapshots(json.dumps([_snapshot(0)]).encode()))  # imports the parser, which is not measured
     tracemalloc.start()
     try:
         found = [document.to_snapshot() for document in parse_snapshots(text)]

@@ -10,7 +10,6 @@ import sys
 from pathlib import Path, PurePath
 
 from hasteward import __version__
-from hasteward.app.world import storage
 from hasteward.cli.flags import joined_flags
 from hasteward.cli.local_paths import local_paths
 from hasteward.cli.parsing.parser import Invocation
@@ -19,6 +18,7 @@ from hasteward.config.resolve import Origin, Resolved, Settings
 from hasteward.domain.errors import DependencyError
 from hasteward.domain.option import Kind
 from hasteward.domain.suggestion import ShellCommand
+from hasteward.plugins import built_in
 
 #: tools/release writes the name of the published image here
 IMAGE = "hasteward"
@@ -46,7 +46,7 @@ class _DockerRun:
         self._options = [f"--hostname={platform.node()}", "--network=host", "--volume=hasteward:/tmp"]
         if hasattr(os, "getuid"):
             self._options.append(f"--user={os.getuid()}:{os.getgid()}")
-        credentials = storage().credential_prefixes
+        credentials = built_in().ask("storage", "credential_prefixes", "a repository")
         self._options += [f"--env={name}" for name in sorted(os.environ) if name.startswith(credentials)]
         self._words = asked.command_words()
         self._manual_steps: list[str] = []

@@ -27,6 +27,11 @@ class InternalHooks:
         raise NotImplementedError
 
     @hookspec
+    def credential_prefixes(self) -> tuple[str, ...]:
+        """Return how the names of the variables with a storage's credentials begin. MUST work on Windows."""
+        raise NotImplementedError
+
+    @hookspec
     def kubernetes_clients(self) -> KubernetesClients:
         """Return what makes clients of the Kubernetes API."""
         raise NotImplementedError

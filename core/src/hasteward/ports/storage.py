@@ -26,10 +26,6 @@ class Secret:
 class Storage(Protocol):
     """The program that keeps repositories."""
 
-    @property
-    def credential_prefixes(self) -> tuple[str, ...]:
-        """How the names of the environment variables with a backend's credentials begin."""
-
     def repository(self, request: RepositoryRequest, secret: Secret) -> Repository:
         """Return the repository, pinned to the id last seen at its location. MUST NOT open it."""
 

@@ -23,6 +23,7 @@ from hasteward import (
     Mount,
     RepairPlan,
     Reversal,
+    Suggestion,
     Target,
     Treatment,
     manifest,
@@ -138,10 +139,11 @@ def relief_plan(
 
 def _describe_archive_gap(cluster: ClusterRef, remedy: Relief) -> str:
     """Describe the loss that a person must confirm: removing unarchived WAL leaves a gap in the archive."""
+    new_backup = Suggestion("backup", cluster.flags, method="native")
     return GivenUp(
         f"the unbroken WAL archive from {remedy.saved[0]} on",
         "the WAL is saved as a snapshot first; no later point in time can be restored until there is a new"
-        f" base backup: hasteward backup {cluster.flags} --method native",
+        f" base backup: {new_backup}",
     )
 
 

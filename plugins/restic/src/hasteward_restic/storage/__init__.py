@@ -16,3 +16,11 @@ def storage() -> Storage:
     from hasteward_restic.storage.adapter import ResticStorage
 
     return ResticStorage()
+
+
+@hookimpl
+def credential_prefixes() -> tuple[str, ...]:
+    """Return how the names of the variables with a backend's credentials begin."""
+    from hasteward_restic.stores.variables import ALL_CREDENTIALS
+
+    return ALL_CREDENTIALS

@@ -13,7 +13,6 @@ from hasteward_restic.password import Password
 from hasteward_restic.pinned_repository import PinnedRepository
 from hasteward_restic.program import find_program
 from hasteward_restic.repository import ResticRepository
-from hasteward_restic.stores.variables import ALL_CREDENTIALS
 
 if TYPE_CHECKING:
     from hasteward.ports.repository import Repository
@@ -23,8 +22,6 @@ if TYPE_CHECKING:
 
 class ResticStorage:
     """Implements `hasteward.ports.storage.Storage`."""
-
-    credential_prefixes = ALL_CREDENTIALS
 
     def repository(self, request: RepositoryRequest, secret: Secret) -> Repository:
         """Create the adapter for a restic repository, pinned to the id last seen at its location."""
