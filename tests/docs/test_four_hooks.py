@@ -100,6 +100,8 @@ def test_a_killed_repair_is_reported_and_undone_through_its_own_prefix(mirror: M
     report = mirror.run(f"hasteward triage {flags}", status=20)
     assert ": a repair was interrupted" in report
     assert "--via 'env A=1'" in next_command(report)
+    assert "is running or unfinished" in mirror.run(f"hasteward restore {flags} --yes", status=21)
+    assert "planned for" in mirror.run(f"hasteward repair {flags} --yes --mirror-folder /other", status=21)
     refusal = mirror.run("hasteward undo -e mirror -c notes --via ''", status=21)
     assert "1.new" in mirror.files()
     mirror.run(next_command(refusal))

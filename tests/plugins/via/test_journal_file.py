@@ -27,6 +27,7 @@ ACT = Act("copy", "copy", "box-2", "copy it", Reversal.FORWARD_ONLY)
 RECORDS = (Record("ab12", "20270101T000000Z", TARGET, {}, (Entry(ACT),)),)
 PLAN = RepairPlan((Treatment(TARGET, (ACT,)),))
 SITE = HostSite()
+GIVE_UP = "only if that server is gone, or you have put it right by hand: rm "
 
 
 @pytest.fixture(autouse=True)
@@ -75,13 +76,13 @@ def test_looking_for_a_journal_and_checking_a_plan_create_nothing(state: Path) -
 def test_another_prefix_is_refused_with_the_recorded_one(
     verb: str, prefix: tuple[str, ...], flag: str
 ) -> None:
-    journal_file(run_with(*prefix))
+    file = journal_file(run_with(*prefix))
 
     with pytest.raises(Refused) as caught:
         load_journal(run_with("ssh", "db2", command=verb), CLUSTER)
 
     assert caught.value.code == "journal.other_via"
-    assert caught.value.hint == f"hasteward {verb} -e toy -c box -n db --via {flag}"
+    assert caught.value.hint == f"hasteward {verb} -e toy -c box -n db --via {flag}\n{GIVE_UP}{file}"
 
 
 def test_a_machine_that_shares_the_home_continues_only_through_ssh() -> None:
@@ -103,7 +104,7 @@ def test_a_damaged_file_is_refused_and_stays(damage: bytes) -> None:
     with pytest.raises(Refused) as caught:
         load_journal(run_with(), CLUSTER)
 
-    assert (caught.value.code, caught.value.hint) == ("journal.unreadable", f"cat {file}")
+    assert (caught.value.code, caught.value.hint) == ("journal.unreadable", f"cat {file}\n{GIVE_UP}{file}")
     assert file.read_bytes() == damage
 
 

@@ -46,6 +46,10 @@ class JournalStore(Protocol):
     def show_command(self) -> str:
         """The command that prints the journal."""
 
+    @property
+    def removal_advice(self) -> str:
+        """How a person gives up a journal that no run can use, as a hint; "" if that is not advised."""
+
     def read(self, context: EngineContext) -> JournalContent | None:
         """Return the journal, or None if there is none. MUST raise if that is not known."""
 

@@ -27,6 +27,7 @@ class ConfigMapStore:
     """Implements `hasteward.ports.site.JournalStore`."""
 
     kind = "ConfigMap"
+    removal_advice = ""
 
     def __init__(self, cluster: ClusterRef) -> None:
         self.name = journal_name(cluster)

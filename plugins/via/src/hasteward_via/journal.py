@@ -49,6 +49,9 @@ class FileStore:
         self._file = f"{cluster.name[:63]}-{digest[:16]}.json"
         self.name = files.path(self._file)
         self.show_command = ShellCommand("cat", self.name)
+        self.removal_advice = Hint(
+            "only if that server is gone, or you have put it right by hand: ", ShellCommand("rm", self.name)
+        )
         #: the file as it was last read or written, and later writes that may or may not have been stored
         self._ours: list[bytes] = []
 
@@ -97,14 +100,14 @@ class FileStore:
         if recorded.machine != current.machine and not ssh_destination(recorded.prefix):
             raise Refused(
                 f"the unfinished repair of {self._cluster} was begun on the machine {recorded.machine}",
-                hint=Hint(f"on {recorded.machine}: ", command),
+                hint=Hint.of_lines([Hint(f"on {recorded.machine}: ", command), self.removal_advice]),
                 code="journal.other_machine",
             )
         if recorded.prefix != current.prefix:
             raise Refused(
                 f"the unfinished repair of {self._cluster} was begun with another --via, which may lead to"
                 " another server",
-                hint=command,
+                hint=Hint.of_lines([command, self.removal_advice]),
                 code="journal.other_via",
             )
 

@@ -29,7 +29,7 @@ from typing import TYPE_CHECKING, Any
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import DependencyError, Refused
 from hasteward.domain.repair import ActState, Entry, Record
-from hasteward.domain.suggestion import Suggestion
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.pipelines.common.site import site_of
 from hasteward.ports.context import EngineContext
 from hasteward.ports.site import JournalConflict, JournalContent, JournalStore
@@ -75,7 +75,7 @@ def records_in(content: JournalContent, store: JournalStore) -> tuple[Record, ..
     except (ValueError, TypeError, AttributeError) as error:
         raise Refused(
             f"cannot read the journal {store.name}, so it is not known what an interrupted run has left",
-            hint=store.show_command,
+            hint=Hint.of_lines([store.show_command, store.removal_advice]),
             code="journal.unreadable",
         ) from error
     return records
@@ -233,3 +233,16 @@ def load_journal(context: EngineContext, cluster: ClusterRef) -> StoredJournal |
     if content is None:
         return None
     return StoredJournal(context, store, content, records_in(content, store))
+
+
+def require_no_open_repair(context: EngineContext, cluster: ClusterRef) -> None:
+    """Raise Refused if a repair has steps left, which would put older data back after a restore."""
+    journal = load_journal(context, cluster)
+    if journal is None or has_only_postponed(journal.records):
+        return
+    finish = Hint("if it was interrupted, finish it first: ", Suggestion("repair", cluster.flags))
+    raise Refused(
+        f"a repair of {cluster} is running or unfinished, and its remaining steps could undo a restore",
+        hint=Hint.of_lines([finish, journal.store.removal_advice]),
+        code="journal.exists",
+    )

@@ -124,6 +124,7 @@ def restore(
         text = f"--no-keep-old has no effect on engine {engine.info.name}, which may keep the replaced data"
         context.reporter.emit(Warned("option.unused", text))
     request = replace(request, command=request.command or Suggestion("restore", cluster.flags))
+    _require_no_host_repair(engine, context, cluster)
     context = with_shared_host(engine, context, cluster)
     named = (*request.options.databases, request.options.rename)
     copies_database = bool(request.options.rename) and not request.options.table
@@ -163,8 +164,15 @@ def restore(
         # 5. lock, as soon as `confirm` has returned True
         hold = snapshot_hold(repository, entry.snapshot, early=request.agreed)
         with guarded(context, confirm=confirm, hold=hold, lock=cluster) as leased:
+
+            def approve(plan: Plan) -> bool:
+                is_approved = leased.approve(plan)
+                # A repair may have begun and died while the plan waited for its confirmation.
+                _require_no_host_repair(engine, context, cluster)
+                return is_approved
+
             # 6. act
-            outcome, way_back = run.act(leased, entry, source)
+            outcome, way_back = run.act(replace(leased, approve=approve), entry, source)
     seconds = round(context.clock.monotonic() - begun, 3)
     return RestoreResult(
         entry.snapshot.id,
@@ -176,6 +184,14 @@ def restore(
         lacks=run.lacks_after(outcome),
         passed_over=run.passed_over,
     )
+
+
+def _require_no_host_repair(engine: Engine, context: EngineContext, cluster: ClusterRef) -> None:
+    """Refuse a restore on a host beside a repair. In Kubernetes, the engine sees the repair's fences."""
+    if context.via is not None and engine.supports(Capability.HEAL):
+        from hasteward.pipelines.common.journal import require_no_open_repair
+
+        require_no_open_repair(context, cluster)
 
 
 def report_passed_over(
