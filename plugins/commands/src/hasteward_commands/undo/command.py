@@ -29,8 +29,14 @@ def _work(inputs: Inputs) -> Work:
         owner=inputs.settings.text(OBJECT.name),
         force=inputs.settings.flag("force"),
     )
-    can_undo = inputs.execution.plugins.engine(cluster.cluster.engine).supports("put_back")
-    return Work(request, partial(undo, has_triage=inputs.has_triage(cluster), can_undo=can_undo))
+    engine = inputs.execution.plugins.engine(cluster.cluster.engine)
+    text = partial(
+        undo,
+        has_triage=inputs.has_triage(cluster),
+        can_undo=engine.supports("put_back"),
+        has_kept=engine.supports("kept"),
+    )
+    return Work(request, text)
 
 
 COMMAND = Command(

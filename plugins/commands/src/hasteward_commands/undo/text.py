@@ -13,18 +13,21 @@ if TYPE_CHECKING:
     from hasteward_commands.undo.request import UndoData
 
 
-def undo(data: UndoData, paint: Paint, *, has_triage: bool = True, can_undo: bool = True) -> Iterable[str]:
+def undo(
+    data: UndoData, paint: Paint, *, has_triage: bool = True, can_undo: bool = True, has_kept: bool = True
+) -> Iterable[str]:
     """Yield what was undone and which data is kept, or the plan of a dry run.
 
     `has_triage` says that the engine supports triage, which is then suggested. `can_undo` says that it
-    can undo a restore.
+    can undo a restore, and `has_kept` that it lists what restores have kept.
     """
     if data.dry_run:
         yield from dry_run(data.plan, paint, token=True)
     elif not data.run and not can_undo:
         yield "Nothing was undone: no repair is unfinished, and this engine cannot undo a restore."
-        yield "To list what restores have kept, and the way back:"
-        yield Hint("next: ", Suggestion("get kept", flags(data.cluster)))
+        if has_kept:
+            yield "To list what restores have kept, and the way back:"
+            yield Hint("next: ", Suggestion("get kept", flags(data.cluster)))
         return
     elif not data.run:
         yield "There is nothing to undo: no repair is unfinished, and no restore is left to undo."
