@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ast
 import re
 from pathlib import Path
 
@@ -14,19 +13,22 @@ from hasteward.plugins.declarations import CORE_HOOKS
 
 pytestmark = pytest.mark.no_cover  # tracing doubles the time of walks over all sources
 
-Sources = list[tuple[str, str, ast.Module]]
 #: Lower it when something leaves core. A feature that would raise it belongs in a plugin.
 MOST_LINES = 36_000
-#: a call on an engine's hooks, on what `require` has returned, or of a hook by its name
-CALL = r"""(?:hooks|spec|\))\.{0}\(|\)\.{0}$|(?:collect|call|ask|call_hook|post)\(\s*[^()]*?"{0}\""""
+#: a call on an engine's hooks, or on what `require` has returned
+METHOD = re.compile(r"(?:hooks|spec|\))\.(\w+)(?:\(|$)", re.MULTILINE)
+#: the arguments of a call that names its hook
+BY_NAME = re.compile(r"\b(?:collect|call|ask|call_hook|post)\(([^()]*)")
 
 
-def text_of(sources: Sources, *, inside: str, without: str = "/hookspecs/") -> str:
-    return "\n".join(text for place, text, _ in sources if place.startswith(inside) and without not in place)
+def text_of(root: Path, *patterns: str) -> str:
+    files = [file for pattern in patterns for file in root.glob(f"{pattern}/src/**/*.py")]
+    return "\n".join(file.read_text(encoding="utf-8") for file in files if file.parent.name != "hookspecs")
 
 
-def called(hooks: set[str], text: str) -> set[str]:
-    return {hook for hook in hooks if re.search(CALL.format(hook), text, re.MULTILINE)}
+def called(text: str) -> set[str]:
+    named = re.findall(r'"(\w+)"', " ".join(BY_NAME.findall(text)))
+    return {*METHOD.findall(text), *named}
 
 
 def test_core_keeps_its_size(root: Path) -> None:
@@ -41,14 +43,12 @@ def test_the_hooks_of_an_engine_begin_with_the_four() -> None:
     assert hooks[:4] == ["triage", "dump", "restore", "heal"]
 
 
-@pytest.mark.always
-def test_core_calls_all_of_its_own_hooks_and_no_others(sources: Sources) -> None:
-    assert called(set(built_in().declared), text_of(sources, inside="core/")) == set(CORE_HOOKS)
+def test_core_calls_all_of_its_own_hooks_and_no_others(root: Path) -> None:
+    assert called(text_of(root, "core")) & set(built_in().declared) == set(CORE_HOOKS)
 
 
-@pytest.mark.always
-def test_engines_are_asked_only_whether_they_support_hooks_that_exist(sources: Sources) -> None:
-    asked = set(re.findall(r'\.supports\("(\w+)"\)', text_of(sources, inside="")))
+def test_engines_are_asked_only_whether_they_support_hooks_that_exist(root: Path) -> None:
+    asked = set(re.findall(r'\.supports\("(\w+)"\)', text_of(root, "core", "plugins/*", "console")))
 
     assert asked
     assert asked <= set(built_in().declared)

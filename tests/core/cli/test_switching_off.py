@@ -316,16 +316,27 @@ def leave_out(replace_project: Replacer) -> Setter:
     )
 
 
+@pytest.mark.parametrize(
+    ("files", "cause"),
+    [
+        ({}, "FileNotFoundError"),
+        ({"plugins.txt": b""}, "ValueError: the file plugins.txt of hasteward_hosts is empty"),
+        ({"plugins.txt": b"1 hasteward_hosts.jobs", "jobs.py": b""}, "InvalidInput: the module"),
+    ],
+    ids=["no list", "empty list", "empty module"],
+)
 def test_a_guard_of_our_own_is_not_lost_with_the_list_of_its_project(
-    cli: Any, replace_project: Replacer, config: Path
+    cli: Any, replace_project: Replacer, config: Path, files: dict[str, bytes], cause: str
 ) -> None:
     config.write_text(f"{JOB}[jobs.prune]\nkeep_last = 100")
-    replace_project("hosts", {"hasteward_hosts/__init__.py": b""})
+    replace_project(
+        "hosts", {f"hasteward_hosts/{name}": text for name, text in (files | {"__init__.py": b""}).items()}
+    )
 
     prune = cli("prune", "--dry-run")
 
     assert prune.code == 3
-    assert "needs the plugin jobs, which cannot be loaded: FileNotFoundError" in prune.err
+    assert f"needs the plugin jobs, which cannot be loaded: {cause}" in prune.err
 
 
 @pytest.mark.parametrize(

@@ -90,8 +90,9 @@ def _prepare(command: TypedCommand) -> None:
         session.execution.warn("option.masked", f"{text}; replace it by the secret")
     if any(name in session.settings for name in ("cluster", "backups_path")):
         # Without the configuration's tables, the name of a cluster could mean another server.
-        built_in().require("inference", f"the command {asked.command!r}")
-    built_in().collect("complete_settings", command=command)
+        built_in().ask("inference", "complete_settings", f"the command {asked.command!r}", command=command)
+    else:
+        built_in().collect("complete_settings", command=command)
     session.log_settings()
     _require_metrics(asked, session)
     require_all(asked.verb, session)

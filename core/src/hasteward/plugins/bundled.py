@@ -80,6 +80,8 @@ def _listed_plugins(package: str) -> list[tuple[int, BuiltInEntryPoint]]:
         raise ModuleNotFoundError(f"No module named {package!r}")
     lines = Path(spec.origin).with_name("plugins.txt").read_text(encoding="utf-8").splitlines()
     rows = [line.split() for line in lines if line and not line.startswith("#")]
+    if not rows:
+        raise ValueError(f"the file plugins.txt of {package} is empty")
     return [(int(number), BuiltInEntryPoint(module, "essential" in marks)) for number, module, *marks in rows]
 
 

@@ -66,10 +66,14 @@ def check_hooks(
             raise InvalidInput(f"the engine implements the hook {name}() more than once")
         if name in declared and declared[name].is_for(is_engine=is_engine, is_built_in=is_built_in):
             specifications[name] = getattr(declared[name].namespace, name)
+        elif not all(implementation.optionalhook for implementation in hook.get_hookimpls()):
+            raise InvalidInput(
+                f"unknown hook {name!r}; if a plugin that is absent or disabled declares it, mark it"
+                " optionalhook=True"
+            )
     # Only the implemented hooks are added, because each takes time at every start.
     if specifications:
         manager.add_hookspecs(cast("type", SimpleNamespace(**specifications)))
-    manager.check_pending()
 
 
 def call_hook(manager: pluggy.PluginManager, name: str, arguments: Mapping[str, Any]) -> Any:

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, cast
 
 import pluggy
 
+from hasteward.domain.errors import InvalidInput
 from hasteward.domain.option import OptionSpec, Value
 from hasteward.hookspecs import (
     ENGINE_GROUP,
@@ -89,6 +90,9 @@ class Plugin:
         callers = manager.get_hookcallers(manager.get_plugin(entry.name)) or ()
         #: the names of the hooks that the plugin implements
         self.hooks = tuple(sorted(hook.name for hook in callers))
+        if self.is_built_in and not self.hooks:
+            # Its file is empty or gone. A run would otherwise go on without the plugin's safety checks.
+            raise InvalidInput(f"the module {entry.value} has no hooks")
         self.commands: tuple[CommandSpec, ...] = tuple(self.call("commands") or ())
         self.options: tuple[OptionSpec, ...] = tuple(self.call("options") or ())
 
