@@ -9,8 +9,6 @@ import sys
 from datetime import UTC, datetime
 from pathlib import Path
 
-from made_engines import made_engine
-
 from hasteward import EngineSpec, hookimpl
 from hasteward.adapters.system import SystemClock
 from hasteward.domain.capability import Capability, EngineInfo, Supported
@@ -19,6 +17,7 @@ from hasteward.pipelines.backup.run import BackupOptions, backup
 from hasteward.ports.context import DumpOptions, DumpProof, DumpSink, EngineContext, Run
 from hasteward.ports.kubernetes import PodRef
 from hasteward.streams.proof import Algorithm
+from hasteward.testing import load_engine
 from hasteward_kit.processes.sections import SectionWriter
 from hasteward_kubernetes.api.configuration import load
 from hasteward_kubernetes.api.rest import KubernetesApi
@@ -64,7 +63,7 @@ def main() -> None:
     )
     store = ResticRepository(repository, Password(lambda: password), find_program())
     store.init()
-    engine = made_engine(plugin.info(), plugin, frozenset({"dump"}))
+    engine = load_engine(plugin)
     result = backup(engine, context, ClusterRef("synthetic", "db", "pg"), store, BackupOptions())
     # Not ru_maxrss, which includes the peak of the parent process.
     status = Path("/proc/self/status").read_text(encoding="ascii")
