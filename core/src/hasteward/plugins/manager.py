@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Mapping
-from types import SimpleNamespace
+from types import ModuleType, SimpleNamespace
 from typing import Any, cast
 
 import pluggy
@@ -30,10 +30,18 @@ class _FastPluginManager(pluggy.PluginManager):
     """A plugin manager that inspects as few attributes as possible, because that slows down every start."""
 
     def parse_hookimpl_opts(self, plugin: object, name: str) -> pluggy.HookimplOpts | None:
-        """Skip dunder names in pluggy's search for hook implementations, so that commands start faster."""
+        """Skip dunder names, and a module's unmarked names, in pluggy's search for hook implementations."""
         if name.startswith("__"):
             return None
+        if isinstance(plugin, ModuleType) and not hasattr(vars(plugin).get(name), f"{PROJECT}_impl"):
+            return None
         return super().parse_hookimpl_opts(plugin, name)
+
+    def parse_hookspec_opts(self, module_or_class: Any, name: str) -> pluggy.HookspecOpts | None:
+        """Skip dunder names in pluggy's search for hook specifications too."""
+        if name.startswith("__"):
+            return None
+        return super().parse_hookspec_opts(module_or_class, name)
 
 
 def new_manager(name: str, plugin: object) -> pluggy.PluginManager:

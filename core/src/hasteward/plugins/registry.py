@@ -17,7 +17,6 @@ from hasteward.hookspecs import (
     CommandSpec,
 )
 from hasteward.plugins.bundled import (
-    ESSENTIAL_PROJECTS,
     OPTIONAL_PROJECTS,
     BuiltInEntryPoint,
     Bundle,
@@ -162,7 +161,7 @@ class Plugins:
         An error can then name the plugin to switch on. Other switched-off plugins are never imported.
         """
         entry_points = tuple(entry for entry in self.off if isinstance(entry, BuiltInEntryPoint))
-        return _load_built_in(Bundle(entry_points), frozenset())
+        return _load_built_in(Bundle(entry_points), frozenset(), is_dormant=True)
 
     def command(self, name: str) -> CommandSpec | None:
         """Return the command called `name`, or None."""
@@ -210,21 +209,17 @@ def built_in() -> Plugins:
 
 
 @functools.cache
-def _load_built_in(plugins: Bundle, disabled: frozenset[str]) -> Plugins:
-    """Load built-in plugins, except the `disabled` plugins and groups."""
+def _load_built_in(plugins: Bundle, disabled: frozenset[str], *, is_dormant: bool = False) -> Plugins:
+    """Load built-in plugins, except the `disabled` plugins and groups.
+
+    Dormant plugins may implement the hooks that the others declare.
+    """
     damaged = tuple(
         Broken(project, f"hasteward_{project}", reason, is_project=True)
         for project, reason in plugins.damaged
     )
-    before = replace(NO_PLUGINS, broken=damaged, declared=_bundled_hooks())
+    before = replace(NO_PLUGINS, broken=damaged, declared=built_in().declared if is_dormant else CORE_HOOKS)
     return _load(plugins.entry_points, reserved=(), after=before, disabled=disabled)
-
-
-@functools.cache
-def _bundled_hooks() -> Declarations:
-    """Return the hooks of core and of the essential projects, each of which declares them in its package."""
-    packages = [BuiltInEntryPoint(f"hasteward_{project}") for project in ESSENTIAL_PROJECTS]
-    return _import_all(packages, CORE_HOOKS).declared
 
 
 def load(
@@ -235,7 +230,7 @@ def load(
     If two engines have the same name, neither is used. `reserved` are the names of core's own settings, which
     a plugin cannot use for its options.
     """
-    declared = {**_bundled_hooks(), **after.declared}
+    declared = {**built_in().declared, **after.declared}
     ordered = sorted(entry_points, key=lambda entry: entry.name)
     return _load(ordered, reserved, replace(after, declared=declared), switched_off())
 
