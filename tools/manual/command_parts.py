@@ -16,6 +16,8 @@ def parts_of(call: ast.Call) -> list[ast.expr]:
     match ast.unparse(call.func), call.args:
         case (("Hint" | "Placeholder"), parts):
             return [piece for part in parts for piece in _pieces(part)]
+        case "Advised", [cause, advice]:
+            return [cause, ast.Constant("; "), advice]
         case "kubectl", [arguments]:
             return [ast.Constant("kubectl "), arguments]
         case "ShellCommand", words:

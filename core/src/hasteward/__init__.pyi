@@ -43,6 +43,7 @@ from hasteward_kit.processes.sections import SectionWriter as SectionWriter
 from .ports.context import DumpProof as DumpProof
 from .ports.context import RestoreOptions as RestoreOptions
 from .ports.context import RestoreSource as RestoreSource
+from .ports.context import ChecksumMatch as ChecksumMatch
 from .ports.context import RestoreOutcome as RestoreOutcome
 
 # Triage and heal

@@ -91,6 +91,9 @@ spec:
                 message:
                   description: What the run waits for, its result, or its error.
                   type: string
+                error:
+                  description: The code of the error, if the run has failed.
+                  type: string
                 snapshot:
                   description: The id of the snapshot.
                   type: string

@@ -159,6 +159,9 @@ spec:
                 message:
                   description: What the run waits for, its result, or its error.
                   type: string
+                error:
+                  description: The code of the error, if the run has failed.
+                  type: string
                 snapshot:
                   description: The id of the snapshot.
                   type: string
@@ -229,6 +232,9 @@ spec:
                       type: array
                       items:
                         type: string
+                    subjects:
+                      description: The first few of these, without details such as sizes.
+                      type: string
                     lacks:
                       description: What will not come back, each with its reason and remedy.
                       type: array
@@ -253,6 +259,9 @@ spec:
                   type: string
                 run:
                   description: The id of the run, written before it changes any live data.
+                  type: string
+                wait:
+                  description: What the running restore is waiting for, in its own words.
                   type: string
                 restored:
                   description: The data that was restored.

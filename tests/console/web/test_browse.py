@@ -115,6 +115,28 @@ def test_only_the_entry_is_restored(
     assert "Undo this restore" in console.page(f"/runs/{run['id']}")
 
 
+def test_a_restore_of_one_file_speaks_of_that_file_and_not_of_patterns(
+    console: Console, machine: Machine
+) -> None:
+    file = machine.data(0) / "page"
+    file.unlink()
+
+    def restored() -> tuple[list[str], str]:
+        plan = console.plan("restore", cluster="wiki", entry=entry_name([str(file)]))
+        assert not any("only what matches" in note for note in plan["notes"])
+        return plan["givesUp"], console.page(f"/runs/{console.carry_out(plan)['run']['id']}")
+
+    gives_up, page = restored()
+    assert gives_up == []
+    assert f"<dt>Restored</dt><dd>{file}</dd></div>" in page
+    assert "<dt>Pre-restore copy" not in page
+
+    (live,), page = restored()
+    assert live.startswith(f"{file} (kept in ")
+    assert f"<dt>Replaced</dt><dd>{file}</dd></div>" in page
+    assert "<dt>Pre-restore copy" in page
+
+
 @pytest.mark.parametrize(
     ("entry", "more", "code"),
     [

@@ -123,6 +123,13 @@ def test_there_are_three_ways_to_confirm(
     assert "kept:     kept." in done.out
 
 
+def test_a_matching_checksum_is_printed_only_with_verbose(cli: Any, there: tuple[str, ...]) -> None:
+    backed_up(cli, there)
+
+    assert "checked:" not in cli("restore", *there, "--yes").out
+    assert "checked:  the digest was compared" in cli("restore", *there, "--yes", "--verbose").out
+
+
 def test_restore_needs_no_confirmation_if_it_replaces_nothing(cli: Any, there: tuple[str, ...]) -> None:
     backed_up(cli, there)
     cli.toy.gives_up = ()

@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from datetime import UTC, datetime
 from typing import Any
 
-from hasteward import Json, Resource, StepDone, Warned
-from hasteward_operator.objects.phases import running_message
+from hasteward import ClusterRef, Json, Resource, StepDone, Warned
+from hasteward_monitoring.scheduling.tasks import Task, TaskKind
+from hasteward_operator.objects.phases import state_of
 from hasteward_operator.policies.kinds import RESTORES, status_of
 from hasteward_operator.restore_waits import WaitReporter
 from hasteward_testing.kubernetes import FakeKubernetes
 
-RUNS = "the restore runs as job-1"
+TASK = Task(TaskKind.RESTORE, datetime(2026, 3, 1, tzinfo=UTC), ClusterRef("toy", "db", "box"), "near")
+RUNS = f"the restore runs as {TASK.name}"
 
 
 class Api(FakeKubernetes):
@@ -25,7 +28,9 @@ class Api(FakeKubernetes):
 def test_the_message_follows_the_wait_and_the_operator_keeps_it() -> None:
     api = Api()
     metadata = {"name": "back", "namespace": "db"}
-    api.add(RESTORES, {"metadata": metadata, "status": {"phase": "Running", "message": RUNS}})
+    api.add(
+        RESTORES, {"metadata": metadata, "status": {"phase": "Running", "job": TASK.name, "message": RUNS}}
+    )
     uid = api.get(RESTORES, "db", "back")["metadata"]["uid"]
     reporter = WaitReporter(api, "db", f"back/{uid}", lambda text: text.replace("s3cret", "***"))
     messages = []
@@ -37,7 +42,13 @@ def test_the_message_follows_the_wait_and_the_operator_keeps_it() -> None:
         StepDone("restore", "box is up"),
     ):
         reporter.emit(event)
-        messages.append(running_message(api.get(RESTORES, "db", "back"), RUNS))
+        body = api.get(RESTORES, "db", "back")
+        state = state_of(RESTORES, body, {TASK: None}, {}, lambda _: {})
+        assert (state.message, state.fields.get("wait")) == (
+            body["status"]["message"],
+            body["status"].get("wait"),
+        )
+        messages.append(state.message)
 
     needs_help = f"{RUNS}; it is waiting for box, which needs your help: unlock it"
     assert messages == [f"{RUNS}; it is waiting for box: ***", needs_help, needs_help, RUNS]

@@ -305,17 +305,9 @@ def _run_record(body: hw.Json) -> hw.RunRecord:
         begun=begun,
         state=state,
         stage=_STAGES.get(phase, ""),
-        waits_for=_waits_for(phase, status.get("message", "")),
+        waits_for=status.get("message" if phase == "Pending" else "wait", ""),
         seconds=(ended - begun).total_seconds() if ended else None,
     )
-
-
-def _waits_for(phase: str, message: str) -> str:
-    """Return what the `message` of an object's status says that the object or its run is waiting for."""
-    if phase == "Running":
-        _, _, wait = message.partition("; it is waiting for ")
-        return wait
-    return message if phase == "Pending" else ""
 
 
 def _output_lines(record: hw.RunRecord, body: hw.Json) -> list[hw.Json]:
@@ -334,7 +326,9 @@ def _output_lines(record: hw.RunRecord, body: hw.Json) -> list[hw.Json]:
         return lines
     message = status.get("message", "")
     errors = [{"code": "console.failed", "message": message, "hint": ""}] if record.state == "failed" else []
-    data = {name: status[name] for name in ("snapshot", "size", "restored", "kept") if name in status}
+    data = {
+        name: status[name] for name in ("snapshot", "size", "restored", "kept", "error") if name in status
+    }
     if lacks := status.get("lacks") or status.get("skipped"):  # 0.2.3 has written only the latter.
         data["lacks"] = _lacks_json(lacks)
     reasons = {condition.get("reason") for condition in status.get("conditions", ())}

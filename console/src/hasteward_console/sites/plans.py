@@ -14,7 +14,6 @@ from pydantic import BaseModel
 
 import hasteward as hw
 from hasteward_console.access.logins import User
-from hasteward_console.model.file_restores import plan_by_file
 from hasteward_console.model.orders import Order
 from hasteward_console.model.overview import parse_time
 from hasteward_console.model.problem import Denied, Problem, busy, refused
@@ -116,8 +115,7 @@ class Plans:
         plan_json = draft.plan
         # a repair overwrites members also if no commit is lost by that
         replaces_data = plan_json["givesUp"] or command == "repair"
-        if patterns := order.values.get("include_path"):
-            plan_json = plan_by_file(plan_json, patterns)
+        patterns = order.values.get("include_path")
         at_latest = order.values.get("at") == LATEST
         plan = Plan(
             id=secrets.token_hex(16),
@@ -125,8 +123,8 @@ class Plans:
             cluster=order.cluster.key,
             title=plan_json["title"],
             steps=tuple(Step(step["text"], step["reversal"]) for step in plan_json["steps"]),
-            gives_up=tuple(plan_json["givesUp"]),
-            notes=tuple(plan_json["notes"]),
+            gives_up=_by_file(plan_json, "givesUp"),
+            notes=_by_file(plan_json, "notes"),
             warnings=draft.warnings,
             name_to_type=order.cluster.title if replaces_data else "",
             command_line=draft.command_line,
@@ -264,3 +262,9 @@ def _parse_zone(name: str) -> ZoneInfo:
 
 def _requester_name(user: User) -> str:
     return f"{user.name} (console)"
+
+
+def _by_file(plan: hw.Json, name: str) -> tuple[str, ...]:
+    """Return a plan's list `name`. If files were picked, it speaks of them and not of our patterns."""
+    wording = plan.get("byFile", {})
+    return tuple(filter(None, (wording.get(text, text) for text in plan[name])))

@@ -5,6 +5,7 @@ The tree:
     HastewardError                 an error that is shown to the user
       InvalidInput            3    an option, a name, a file or a value is wrong
         SettingMissing        3    a required setting has no value
+        NotInRepository       3    the repository holds no such backup
       DependencyError         4    a program, the API or the network is not available
       PermissionDenied        4    the API or a file denied access
       Untried                 4    a backup could not be tried in a drill; that says nothing about it
@@ -168,6 +169,12 @@ class SettingMissing(InvalidInput):
         self.setting = setting
         self.says_why = says_why
         return self
+
+
+class NotInRepository(InvalidInput):
+    """The repository holds no such backup. The message has the repository as its subject."""
+
+    code = "snapshot.none"
 
 
 class DependencyError(HastewardError):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Self
@@ -86,6 +87,8 @@ class Plan:
 
     `lacks` is what a restore is certain not to bring back. Core shows it, and repeats it in the result.
     `picks_files` is set if only some files are restored, which `RestoreOutcome.paths` will name.
+    `by_file` rewords texts of `gives_up` and `notes` for a user who has picked files by name rather than by
+    patterns, as in the console. A text that becomes "" is left out.
 
     `earlier` is for the plan of an undo. Core then undoes the earlier tries too.
     """
@@ -101,6 +104,7 @@ class Plan:
     lacks: tuple[Lack, ...] = ()
     picks_files: bool = False
     earlier: EarlierRestores = field(default=EarlierRestores(), compare=False)
+    by_file: Mapping[str, str] = field(default_factory=dict, compare=False)
 
     @property
     def replaced(self) -> tuple[str, ...]:

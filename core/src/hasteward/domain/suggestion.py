@@ -190,12 +190,29 @@ class Hint(str):  # noqa: SLOT000 (as for `Flags`)
         return type(self), self.parts
 
 
+class Advised(Hint):
+    """A text that names a `cause`, and then gives advice. An alert shows the two apart."""
+
+    cause: str
+    _advice: str
+
+    def __new__(cls, cause: str, advice: str) -> Self:
+        """Join the two."""
+        text = super().__new__(cls, cause, "; ", advice)
+        text.cause = cause
+        text._advice = advice
+        return text
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return type(self), (self.cause, self._advice)
+
+
 def _concatenated(left: str, right: str) -> Hint:
     """Add two texts. If one continues a command of the other, as a flag would, the sum is plain text."""
     ends_with_command = bool(commands_in(left)) and isinstance(Hint(left).parts[-1], CommandHint)
-    begins_with_command = bool(commands_in(right)) and isinstance(Hint(right).parts[0], CommandHint)
+    starts_with_command = bool(commands_in(right)) and isinstance(Hint(right).parts[0], CommandHint)
     continues_left = ends_with_command and not _AFTER_COMMAND.match(right)
-    continues_right = begins_with_command and not _BEFORE_COMMAND.search(left)
+    continues_right = starts_with_command and not _BEFORE_COMMAND.search(left)
     return Hint(f"{left}{right}") if continues_left or continues_right else Hint(left, right)
 
 
@@ -348,6 +365,14 @@ def names_command(hint: str, verb: str) -> bool:
         part.verb == verb if isinstance(part, Suggestion) else f"hasteward {verb} " in part
         for part in Hint(hint).parts
     )
+
+
+def begins_with_command(hint: str, *words: str) -> bool:
+    """Return whether a hint begins with a command that begins with `words`, as a value or in plain text."""
+    first, *_ = Hint(hint).parts or [""]
+    if isinstance(first, CommandHint):
+        return first.words[: len(words)] == words
+    return first.startswith(" ".join(words) + " ")
 
 
 def with_commands(hint: str, change: Callable[[CommandHint], str]) -> str:

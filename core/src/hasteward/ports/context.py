@@ -485,6 +485,12 @@ class ExportOptions:
         return bool(self.databases or self.table)
 
 
+class ChecksumMatch(str):
+    """A text for `RestoreOutcome.checks` about a matching checksum. Only ``--verbose`` prints it."""
+
+    __slots__ = ()
+
+
 @dataclass(frozen=True, slots=True)
 class RestoreOutcome:
     """The result of a restore. `planned_only` is True if the plan was not approved.
@@ -496,6 +502,7 @@ class RestoreOutcome:
     `skipped` is what `RestoreOptions.may_skip` has left out; the run then exits with status 5.
     `paths` are the files and folders that were restored, by their paths in the backup; empty means all.
     `lacks` is what else has not come back, beyond `Plan.lacks`; the status is then 5 too.
+    `replaced` and `added` name the entries of a restore of single files, in one text for each directory.
     """
 
     restored: tuple[str, ...] = ()
@@ -508,6 +515,8 @@ class RestoreOutcome:
     skipped: tuple[SkippedObject, ...] = ()
     paths: tuple[str, ...] = ()
     lacks: tuple[Lack, ...] = ()
+    replaced: tuple[str, ...] = ()
+    added: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

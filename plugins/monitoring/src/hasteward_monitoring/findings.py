@@ -12,7 +12,7 @@ from hasteward.app.observing.assignment import Assignment
 from hasteward.app.output.results import Envelope
 from hasteward.domain.run import RunPart
 from hasteward.domain.snapshots.gaps import MORE_GAPS, UNCOMPARED, BackupGap
-from hasteward.domain.suggestion import Suggestion, commands_in, suggestions_in
+from hasteward.domain.suggestion import Advised, Suggestion, commands_in, suggestions_in
 from hasteward.ports.optional import provides
 from hasteward_monitoring.notifications import notice_part, reason_part, titled, with_completed_commands
 
@@ -168,8 +168,8 @@ def _findings(work: Assignment, answer: Envelope) -> Iterator[Fact]:
         if warning.code == "repository.damaged":
             yield Damaged(work.repository, warning.message, "")
         elif warning.code == FULL:
+            text = warning.message.cause if isinstance(warning.message, Advised) else warning.message
             # For a copy, only the flags of the suggested prune say which of its targets is full.
-            text = warning.message.partition("; ")[0]
             prunes = suggestions_in(warning.message, "prune")
             flags = prunes[0].without("--dry-run").flags if prunes else ""
             repository = f"copy of {work.repository}" if answer.command == "copy" else work.repository

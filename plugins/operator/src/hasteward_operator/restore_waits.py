@@ -10,12 +10,15 @@ from hasteward.domain.events import Event, PhaseStarted, StepDone, Warned
 from hasteward.ports.kubernetes import Kubernetes
 from hasteward_operator.policies.kinds import RESTORES, status_of
 
-#: in the message of a running DatabaseRestore, between the operator's part and the run's part
-WAIT_SEPARATOR = "; it is "
+
+def running_message(kind: str, job: str, wait: str) -> str:
+    """Return the message of an object whose run has started. `wait` is "" unless that run is waiting."""
+    message = f"the {kind} runs as {job}"
+    return f"{message}; it is {wait}" if wait else message
 
 
 class WaitReporter:
-    """Appends the run's current wait to the message of the DatabaseRestore `owner` (``NAME/UID``).
+    """Writes the run's current wait into the status of the DatabaseRestore `owner` (``NAME/UID``).
 
     `clean` removes secrets from a text.
     """
@@ -41,17 +44,19 @@ class WaitReporter:
             self._write("")
 
     def _write(self, wait: str) -> None:
-        """Replace the run's part of the message. A failure must not stop the restore."""
+        """Write `wait`, and the message that names it. A failure must not stop the restore."""
         self._is_waiting = bool(wait)
         with contextlib.suppress(HastewardError):
             body = self._api.get(RESTORES, self._namespace, self._name)
             status = body.get("status") or {}
             if body["metadata"]["uid"] != self._uid or status.get("phase") != "Running":
                 return
-            message, _, _ = status.get("message", "").partition(WAIT_SEPARATOR)
-            if wait:
-                message += WAIT_SEPARATOR + self._clean(wait)
-            if message != status.get("message"):
+            wait = self._clean(wait)
+            if wait != status.get("wait", ""):
+                fields = {
+                    "wait": wait or None,
+                    "message": running_message("restore", status.get("job", ""), wait),
+                }
                 version = body["metadata"]["resourceVersion"]
-                change = {"metadata": {"resourceVersion": version}, "status": {"message": message}}
+                change = {"metadata": {"resourceVersion": version}, "status": fields}
                 self._api.patch(status_of(RESTORES), self._namespace, self._name, change)

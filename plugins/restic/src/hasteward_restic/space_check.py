@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from hasteward.adapters.location import command_for
 from hasteward.domain.errors import HastewardError
-from hasteward.domain.suggestion import Hint
+from hasteward.domain.suggestion import Advised, Hint
 from hasteward_restic.free_space import Space, expected_growth, shortage
 from hasteward_restic.parts import local_disk
 
@@ -50,7 +50,7 @@ def after_writing(run: Execution, request: RepositoryRequest, repository: Reposi
         return
     with suppress(HastewardError):
         if reason := shortage(space, expected_growth(repository.snapshots(), run.clock.now())):
-            text = Hint(f"the file system of the repository will soon be full: {reason}; ", remedy(request))
+            text = Advised(f"the file system of the repository will soon be full: {reason}", remedy(request))
             run.warn("repository.space", text)
 
 

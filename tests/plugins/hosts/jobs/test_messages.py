@@ -14,6 +14,7 @@ from receivers import Inbox, Mailbox
 
 from hasteward import Gap, Warned
 from hasteward.app.state import StateFile
+from hasteward.domain.suggestion import Advised
 from hasteward_hosts.jobs.state.history import JobHistory
 
 pytestmark = pytest.mark.no_cover
@@ -176,6 +177,14 @@ def test_a_repository_in_danger_is_told_once_for_all_clusters(
     assert "it is in danger" in host("run", "-q").err
     host.emits()
     assert host.told("run") == ""
+
+
+def test_the_cause_of_a_nearly_full_repository_is_whole_and_without_its_advice(host: Watched) -> None:
+    host.emits(Warned("repository.space", Advised("1 MiB is free; a backup needs 2 MiB", "buy a disk")))
+
+    host.told("run")
+
+    assert "Cause: 1 MiB is free; a backup needs 2 MiB\n" in host.body
 
 
 def test_quiet_prints_a_gap_but_no_ordinary_warning(host: Watched) -> None:

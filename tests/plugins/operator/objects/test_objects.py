@@ -26,6 +26,7 @@ from hasteward.cli.main import main
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, Refused
 from hasteward.domain.events import Gap
+from hasteward.domain.plan import GivenUp
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.domain.snapshots.tags import selection_tag
 from hasteward.ports.kubernetes import EVENTS, LEASES, NAMESPACES, SECRETS, ApiNotFound, Json, Resource
@@ -314,6 +315,12 @@ def test_a_restore_shows_its_plan_runs_by_the_printed_command_and_can_be_undone(
     assert (site.confirm("undo")["phase"], site.servers.live) == ("Succeeded", BAD)
 
 
+def test_the_request_for_confirmation_has_the_whole_name_of_what_is_replaced(site: Site) -> None:
+    site.toy.toy.gives_up = (GivenUp("database box (old)", "1 MiB"),)
+
+    assert site.done(RESTORES, "back")["message"].startswith("It replaces database box (old). Read")
+
+
 def test_it_runs_once_if_it_is_edited_or_deleted_and_applied_again(site: Site) -> None:
     site.done(RESTORES, "back")
     done = site.confirm("back")
@@ -361,6 +368,7 @@ def test_a_bad_object_names_the_field_that_goes_on_without_it(site: Site) -> Non
     site.done(RESTORES, "exact")
     failed = site.confirm("exact")
     assert f"`snapshot: {site.snapshot[:8]}` and `skipBroken: true`. No live data" in failed["message"]
+    assert failed["error"] == "restore.object_failed"
 
     site.done(RESTORES, "partial", skipBroken=True)
     partial = site.confirm("partial")

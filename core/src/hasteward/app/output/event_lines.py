@@ -90,7 +90,15 @@ def plan_data(plan: Plan) -> PlanData:
     """Convert a plan to its form in JSON output."""
     steps = tuple(StepData(step.text, step.reversal.value) for step in plan.steps)
     return PlanData(
-        plan.title, steps, plan.gives_up, plan.notes, plan.token, plan.verb, lacks_data(plan.lacks)
+        plan.title,
+        steps,
+        plan.gives_up,
+        plan.notes,
+        plan.token,
+        plan.verb,
+        lacks_data(plan.lacks),
+        plan.replaced,
+        dict(plan.by_file),
     )
 
 

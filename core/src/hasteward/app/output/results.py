@@ -8,12 +8,13 @@ names are printed in camelCase.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
 from hasteward.app.output.document import Result
 from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.units import some_of
 
 SCHEMA_VERSION = "v1alpha1"
 
@@ -98,6 +99,8 @@ class PlanData(Result):
 
     `token` is the value for ``--confirm``, which confirms this plan and no other. `verb` says what the run
     does to `gives_up`. `lacks` is what a restore will not bring back; it then exits with status 5.
+    `subjects` is `gives_up` without details such as sizes. `by_file` rewords texts of `gives_up` and `notes`
+    for files that were picked by name; "" leaves a text out.
     """
 
     title: str
@@ -107,6 +110,8 @@ class PlanData(Result):
     token: str = ""
     verb: str = "replaces"
     lacks: tuple[LackData, ...] = ()
+    subjects: tuple[str, ...] = ()
+    by_file: dict[str, str] = field(default_factory=dict, hash=False)
 
     def summarize(self) -> dict[str, Any]:
         """Return the plan as facts for a Job's termination message, which the operator reads."""
@@ -116,6 +121,7 @@ class PlanData(Result):
             "title": self.title,
             "steps": [step.text for step in self.steps],
             "replaces": self.gives_up,
+            "subjects": some_of(self.subjects),
             "notes": self.notes,
         }
 

@@ -11,7 +11,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from hasteward.domain.backups.history import by_selection
-from hasteward.domain.errors import InvalidInput, Refused
+from hasteward.domain.errors import InvalidInput, NotInRepository, Refused
 from hasteward.domain.events import Warned
 from hasteward.domain.moment import format_moment
 from hasteward.domain.recovery.backup_choice import choose_backup, incomplete_databases
@@ -606,11 +606,10 @@ class _Search:
                 code="snapshot.incomplete",
             )
         needs_test = self._wish.snapshot == LATEST_VERIFIED
-        return InvalidInput(
+        return NotInRepository(
             f"the repository holds no {'verified' if needs_test else 'proven'} {noun_for(self._wanted.type)}"
             f" of {describe_wanted(self._wish.wanted, with_selection=True)}",
             hint=self._hint_if_unverified() if needs_test else Suggestion("get backups"),
-            code="snapshot.none",
         )
 
     def _hint_if_unverified(self) -> str:

@@ -6,8 +6,6 @@ to compare with, and keeps the gaps about lost data open until all of it is back
 
 from __future__ import annotations
 
-import glob
-import shlex
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
@@ -19,6 +17,7 @@ from hasteward.domain.backups.loss_alerts import Alert, Alerts, find_alerts
 from hasteward.domain.backups.loss_history import Copy, History, MissingPart, decode_history
 from hasteward.domain.backups.losses import TABLE_KINDS, Backup, Comparison, SizeLoss
 from hasteward.domain.backups.queues import turnovers_after_upgrade
+from hasteward.domain.backups.shrink_hint import losses_inside, shrink_hint
 from hasteward.domain.backups.size_check import NOISE_BYTES, has_shrunk
 from hasteward.domain.backups.sizes import WHOLE, BackupPart, sizes_of
 from hasteward.domain.events import Gap
@@ -340,7 +339,7 @@ class LossCheck:
         losses = [self._stored_loss(part, missing[part]) for part in self._in_order(missing)]
         named = _first_few(losses)
         more = len(losses) - len(named)
-        inside = [loss for loss in named if BackupPart(loss.container, loss.name) != subject]
+        inside = losses_inside(subject.container, named)
         label = f"database {subject.container}" if gap.database else subject.container or "the backup"
         text = f"{label} has lost data"
         current = self._alerts.current_size(subject)
@@ -348,11 +347,7 @@ class LossCheck:
             text = f"{label} has shrunk to {size(current)}; {size(gap.usual)} are usual"
         if inside:
             text += f"; {describe_losses(inside, more)}"
-        hint = "if data is lost, restore the last backup without this gap"
-        # Suggest the narrowest pattern. There is none for the whole backup, whose name is "".
-        culprit = _pattern_for(inside[0]) if len(inside) == 1 and not more else subject.container
-        if culprit:
-            hint += f"; if its size normally varies, add --may-shrink {shlex.quote(glob.escape(culprit))}"
+        hint = shrink_hint(subject.container, named, more)
         worded = new_gap(Gap(SHRUNK, text, hint=hint), self._earlier.tags, self._earlier.time)
         return replace(gap, text=worded.text, hint=worded.hint, losses=tuple(named), more_losses=more)
 
@@ -444,9 +439,3 @@ def _first_few(losses: Sequence[LostData]) -> list[LostData]:
             name_bytes += len(names.encode())
             named.append(loss)
     return named
-
-
-def _pattern_for(loss: LostData) -> str:
-    if loss.kind in TABLE_KINDS:
-        return f"{loss.container}.{loss.name}"
-    return loss.name or loss.container

@@ -19,7 +19,7 @@ from hasteward.domain.events import StepDone, Warned
 from hasteward.domain.plan import Reversal, Step
 from hasteward.domain.repair import Act, Entry, Record, RepairPlan, RepairRequest, Treatment
 from hasteward.domain.report import TriageReport
-from hasteward.domain.suggestion import Hint, Suggestion, names_command
+from hasteward.domain.suggestion import Hint, Suggestion, begins_with_command, names_command
 from hasteward.pipelines.backup.escrow import Escrow
 from hasteward.pipelines.common.approval import guarded
 from hasteward.pipelines.common.helper_failures import helper_failure
@@ -223,7 +223,7 @@ def add_fence_to_error(held: Held, error: BaseException) -> None:
     if isinstance(error, HastewardError):
         error.message = f"{error.message}; {held.what_stays}"
         # The rollback has just made a triage, and its advice may begin with that of the error.
-        if error.hint.startswith(Suggestion("triage")) or held.hint.startswith(error.hint):
+        if begins_with_command(error.hint, "hasteward", "triage") or held.hint.startswith(error.hint):
             error.hint = held.hint
         elif not names_command(error.hint, "repair") and held.hint not in error.hint:
             error.hint = Hint.of_lines([error.hint, held.hint])

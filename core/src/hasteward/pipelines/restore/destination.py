@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 
 from hasteward.domain.capability import Capability, Feature
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import InvalidInput
+from hasteward.domain.errors import InvalidInput, NotInRepository
 from hasteward.domain.recovery.backup_choice import incomplete_databases
 from hasteward.domain.snapshots.descriptions import describe_flagged, describe_origin
 from hasteward.domain.snapshots.dump_catalog import DumpCatalog
@@ -91,10 +91,9 @@ def require_backups(listed: Sequence[SnapshotEntry], source: ClusterRef) -> None
     """Raise InvalidInput if `source` has no snapshot."""
     wanted = SnapshotFilter(source.engine, source.namespace, source.name)
     if not any(wanted.matches(entry.snapshot) for entry in listed):
-        raise InvalidInput(
+        raise NotInRepository(
             f"--from-cluster: the repository holds no backup of {source}",
             hint="give the repository of that cluster",
-            code="snapshot.none",
         )
 
 

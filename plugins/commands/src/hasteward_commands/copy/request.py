@@ -17,6 +17,7 @@ from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput, Repo
 from hasteward.domain.events import PhaseStarted, Progress, StepDone, Warned
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotFilter
+from hasteward.domain.suggestion import suggestions_in, with_commands
 from hasteward.domain.text import without_passwords
 from hasteward.domain.units import counted, size, some_of
 from hasteward.pipelines.snapshots.hold import shared_lock
@@ -199,15 +200,15 @@ class CopyRequest:
         The target then gets the source's chunker, so that copies and its own backups share their data.
         """
         source = self.repository
-        plain_init = command_for(target.location, target.words, "init")
         # `words` is ``--backups-path LOCATION`` followed by `flags`; only `flags` if the URL has a password.
         if target.words == target.flags:
             # without the target's location, a pasted command would act on the source
-            return hint.replace(plain_init, "use `hasteward init --from`")
-        if source.words == source.flags or source.flags not in {(), target.flags}:
+            init = "use `hasteward init --from`"
+        elif source.words == source.flags or source.flags not in {(), target.flags}:
             return hint  # --from cannot say how to open the source
-        init_from_source = command_for(target.location, target.words, "init", "--from", source.words[1])
-        return hint.replace(plain_init, init_from_source)
+        else:
+            init = command_for(target.location, target.words, "init", "--from", source.words[1])
+        return with_commands(hint, lambda command: init if suggestions_in(command, "init") else command)
 
 
 def _raise_if_all_failed(targets: Sequence[_CopyTarget]) -> None:

@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app.output.document import Result
-from hasteward.domain.errors import InvalidInput
+from hasteward.domain.errors import InvalidInput, NotInRepository
 from hasteward.domain.recovery.named import snapshot_by_id
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter, entries
 from hasteward.domain.suggestion import Suggestion
@@ -128,13 +128,19 @@ class DiffRequest:
                 and entry.position < newer_entry.position
             ):
                 return [entry, newer_entry]
-        raise _too_few_backups(f"there is no proven backup of {newer.path} before {newer.short_id}")
+        raise InvalidInput(
+            f"there is no proven backup of {newer.path} before {newer.short_id}",
+            hint=Suggestion("get backups"),
+            code="snapshot.none",
+        )
 
     def _newest(self, backups: Sequence[SnapshotEntry]) -> SnapshotEntry:
         """Return the newest matching proven backup. Raise InvalidInput unless just one cluster matches."""
         proven = [entry for entry in backups if entry.proven and self.wanted.matches(entry.snapshot)]
         if not proven:
-            raise _too_few_backups("the repository holds no proven backup that matches")
+            raise NotInRepository(
+                "the repository holds no proven backup that matches", hint=Suggestion("get backups")
+            )
         require_one_cluster(proven, self.wanted)
         return proven[0]
 
@@ -155,10 +161,6 @@ def _file_changes(
         if name:
             files.append(FileData(name, change))
     return tuple(files)
-
-
-def _too_few_backups(message: str) -> InvalidInput:
-    return InvalidInput(message, hint=Suggestion("get backups"), code="snapshot.none")
 
 
 def _compared_data(entry: SnapshotEntry, size: int) -> ComparedData:

@@ -15,7 +15,7 @@ from hasteward.cli.cluster_tables import clusters_of_plugins
 from hasteward.config.file import ConfigFile
 from hasteward.domain.backups.history import retirements
 from hasteward.domain.backups.naming import Naming
-from hasteward.domain.errors import InvalidInput
+from hasteward.domain.errors import InvalidInput, NotInRepository
 from hasteward.domain.plan import Plan, Step
 from hasteward.domain.snapshots.listing import (
     Snapshot,
@@ -121,10 +121,9 @@ class RetireRequest:
         clusters = by_cluster([entry for entry in entries(snapshots) if self.wanted.matches(entry.snapshot)])
         if not clusters:
             name = "/".join(filter(None, (self.wanted.engine, self.wanted.namespace, self.wanted.cluster)))
-            raise InvalidInput(
+            raise NotInRepository(
                 f"the repository holds no backup of {name}",
                 hint=Suggestion("get status", fleet=True),
-                code="snapshot.none",
             )
         if len(clusters) > 1:
             raise InvalidInput(

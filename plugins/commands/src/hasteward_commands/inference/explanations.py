@@ -10,13 +10,13 @@ from hasteward.cli.policy_repository import may_be_in_kubernetes
 from hasteward.cli.suggestions import complete_command
 from hasteward.cli.typed_command import TypedCommand
 from hasteward.config.tables import tables
-from hasteward.domain.errors import InvalidInput, SettingMissing
+from hasteward.domain.errors import InvalidInput, NotInRepository, SettingMissing
 from hasteward.domain.suggestion import Flags, Hint, Placeholder, Suggestion
 from hasteward.domain.units import some_of
 from hasteward_commands.inference.discovery import namespaces_of
 from hasteward_commands.inference.repositories import declared_repositories
 from hasteward_commands.inference.similar_backups import describe_similar_backups, suggest_via
-from hasteward_kit.scratch.pod import NO_NAMESPACE, USUAL_NAMESPACE
+from hasteward_kit.scratch.pod import USUAL_NAMESPACE
 
 _NO_BACKUP = {"snapshot.none", "snapshot.other", "snapshot.unknown", "snapshot.invalid"}
 _NOT_SET = {"setting.missing", "kubeconfig.missing", "config.no_jobs", "repository.no_password"}
@@ -30,7 +30,7 @@ def explain(typed: TypedCommand, error: InvalidInput) -> None:
     if error.code in _NO_BACKUP:
         others, hint = describe_similar_backups(typed)
         if others:
-            subject = "it" if "the repository" in error.message else "the repository"
+            subject = "it" if isinstance(error, NotInRepository) else "the repository"
             error.message += f"; {subject} {others}"
         error.hint = hint or error.hint
     elif error.code in _NOT_SET:
@@ -49,7 +49,7 @@ def _explain_missing_setting(typed: TypedCommand, error: InvalidInput) -> None:
         error.hint += "; with --programs DIR the scratch server runs on this machine"
     elif error.code == "kubeconfig.missing" and "local" in session.settings:
         error.hint += Hint("; for the jobs of this machine: ", Suggestion("serve", local=True))
-    elif error.message == NO_NAMESPACE and "scratch_namespace" in session.settings:
+    elif _missing_setting(error) == "scratch_namespace" and "scratch_namespace" in session.settings:
         error.add_hint(typed.suggest({"scratch_namespace": USUAL_NAMESPACE}))
     elif names and _missing_setting(error) == "backups_path" and verb.opens_repository(session.settings):
         error.message = f"--backups-path is required: {_there_are(names)}"

@@ -22,6 +22,7 @@ from hasteward.domain.errors import (
     ExitCode,
     HastewardError,
     InvalidInput,
+    NotInRepository,
     PermissionDenied,
     Refused,
     RunFailed,
@@ -448,10 +449,9 @@ class PruneRequest:
             )
         if self.cluster and not clusters:
             name = f"{self.namespace}/{self.cluster}".removeprefix("/")
-            raise InvalidInput(
+            raise NotInRepository(
                 f"the repository holds no snapshot of {name}",
                 hint=Suggestion("get backups"),
-                code="snapshot.none",
             )
         confirmed = run.confirmation.agreed or run.confirmation.token
         if self.by_policy is None and len(clusters) > 1 and not (run.dry_run or confirmed):

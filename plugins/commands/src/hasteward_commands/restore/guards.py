@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
-from hasteward.domain.errors import InvalidInput
+from hasteward.domain.errors import InvalidInput, NotInRepository
 from hasteward.domain.suggestion import suggestions_in
 
 if TYPE_CHECKING:
@@ -69,6 +69,6 @@ def guarded_context(owner: str, run: Execution, request: ClusterRequest) -> Iter
     except InvalidInput as error:
         if error.code not in _REVEALING:
             raise
-        raise InvalidInput(
-            "the repository holds no such backup of the source", code="snapshot.none"
+        raise NotInRepository(
+            "the repository holds no such backup of the source",
         ) from None

@@ -18,7 +18,7 @@ from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.suggestion import with_flags
 from hasteward.pipelines.restore.run import RestoreParameters, RestoreResult, restore
 from hasteward.pipelines.snapshots.dump_choice import choose_dump, is_capture
-from hasteward.ports.context import RestoreOptions
+from hasteward.ports.context import ChecksumMatch, RestoreOptions
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 from hasteward_commands import permissions
 from hasteward_commands.error_order import repository_errors_first
@@ -83,6 +83,8 @@ class RestoreData(Result):
     triages other clusters, but not this one. `manifest` is the id of the snapshot's manifest.
     `take_over` is the command that restores a copy again with nothing switched off, if its original is gone.
     `recovery` is null unless a point in time was asked for; `snapshot` is then empty if none was saved.
+    `checksums` are those `checks` that only say that a checksum has matched. `replaced` and `added` name the
+    entries of a restore of single files, in one text for each directory.
 
     `lacks` lists all that has not come back, although nobody excluded it; the exit status is then 5. Of that,
     `skipped` are the objects that ``--skip-broken`` went on without, `missingRows` the tables without their
@@ -112,6 +114,9 @@ class RestoreData(Result):
     missing_rows_hints: tuple[str, ...] = ()
     passed_over: tuple[dict[str, Any], ...] = ()
     lacks: tuple[LackData, ...] = ()
+    checksums: tuple[str, ...] = ()
+    replaced: tuple[str, ...] = ()
+    added: tuple[str, ...] = ()
 
     @property
     def status(self) -> ExitCode:
@@ -243,6 +248,9 @@ class RestoreRequest:
             restored=result.outcome.restored,
             kept=result.outcome.kept,
             checks=result.outcome.checks,
+            checksums=tuple(text for text in result.outcome.checks if isinstance(text, ChecksumMatch)),
+            replaced=result.outcome.replaced,
+            added=result.outcome.added,
             undo=self.cluster.command("undo", run.run.id) if can_undo else result.way_back,
             seconds=result.seconds,
             dry_run=result.dry_run,

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable
 from datetime import datetime
 from typing import TYPE_CHECKING
@@ -16,9 +15,6 @@ from hasteward.domain.suggestion import Hint, Suggestion, names_command
 if TYPE_CHECKING:
     from hasteward.app.output.results import ClusterData
     from hasteward_commands.restore.request import PointInTimeData, RestoreData
-
-#: how engines report a matching checksum; their other checks say something about the restored data
-_CHECKSUM = re.compile(r"digest verified|verified by (digest|restic)")
 
 
 def restore(
@@ -42,7 +38,9 @@ def restore(
     yield f"{paint.good('Restored')} from snapshot {data.snapshot[:8]} in {seconds(data.seconds)}"
     yield from (f"  live now: {text}" for text in data.restored)
     yield from (f"  kept:     {text}" for text in data.kept)
-    yield from (f"  checked:  {text}" for text in data.checks if verbose or not _CHECKSUM.search(text))
+    yield from (f"  checked:  {text}" for text in data.checks if verbose or text not in data.checksums)
+    yield from (f"  checked:  replaced: {text}" for text in data.replaced)
+    yield from (f"  checked:  added: {text}" for text in data.added)
     yield from (f"  off:      {text}" for text in data.switched_off)
     yield from (f"  note:     {item['text']}" for item in data.passed_over)
     if data.lacks:

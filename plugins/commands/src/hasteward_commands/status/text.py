@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import astuple
 from datetime import datetime
@@ -16,6 +15,7 @@ from hasteward.domain.units import short_age
 from hasteward_commands.fleet import text as fleet_text
 from hasteward_commands.status.reasons import UNLISTED
 from hasteward_commands.status.recoverable import recoverable_lines
+from hasteward_commands.triage.merging import clauses_of
 from hasteward_commands.triage.state import TriageState
 from hasteward_monitoring.prometheus import gauge
 from hasteward_monitoring.scheduling.attention import DAMAGED, GAP, HEALTH
@@ -176,9 +176,7 @@ def _status_cells(
         TriageState.UNTRIAGED: paint.dim,
     }
     mark = marks.get(row.state, paint.warn)
-    # `triage` shows all the reasons. A semicolon in parentheses ends none.
-    first_reason, *_ = re.split(r"; (?![^()]*\))", row.reason)
-    return mark(row.state), first_reason
+    return mark(row.state), clauses_of(row.reason)[0]  # `triage` shows all of them
 
 
 def _reason_lines(reasons: Sequence[ReasonData], data: StatusData, paint: Paint) -> Iterable[str]:

@@ -60,16 +60,26 @@ def merge_sentences(sentences: Iterable[str], members: Sequence[str]) -> list[st
     return [fill_template(template, names) for template, names in subjects.items()]
 
 
+def clauses_of(text: str) -> list[str]:
+    """Split a text at its semicolons, to shorten it. A semicolon in parentheses ends no clause."""
+    clauses: list[str] = []
+    for part in text.split("; "):
+        if clauses and clauses[-1].count("(") > clauses[-1].count(")"):
+            clauses[-1] += f"; {part}"
+        else:
+            clauses.append(part)
+    return clauses
+
+
 def merge_clauses(text: str, members: Sequence[str]) -> str:
     """Shorten a text by merging the clauses that say the same about different members.
 
-    "db-0 is down; db-1 is down" becomes "db-{0,1} is down". Semicolons in parentheses end no clause.
+    "db-0 is down; db-1 is down" becomes "db-{0,1} is down".
     """
     clauses: list[str] = []
-    for part in text.split("; "):
-        in_parentheses = bool(clauses) and clauses[-1].count("(") > clauses[-1].count(")")
+    for part in clauses_of(text):
         # A part that names no member ("it may have ...") is about the member before it.
-        if clauses and (in_parentheses or not first_named(part, members)):
+        if clauses and not first_named(part, members):
             clauses[-1] += f"; {part}"
         else:
             clauses.append(part)

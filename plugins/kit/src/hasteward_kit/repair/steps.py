@@ -14,7 +14,7 @@ from hasteward.domain.errors import HastewardError, Held, Refused, RunFailed
 from hasteward.domain.events import PhaseStarted, StepDone, Warned
 from hasteward.domain.plan import Reversal
 from hasteward.domain.repair import RELEASE, Act, ActState, Entry, Record
-from hasteward.domain.suggestion import Hint, Suggestion
+from hasteward.domain.suggestion import Hint, Suggestion, begins_with_command
 from hasteward.pipelines.common.waiting import Wait
 from hasteward.ports.context import Direction, EngineContext, HealRequest
 
@@ -199,7 +199,7 @@ def _undo_act(
         except HastewardError as error:
             if attempt == _TRIES:
                 # the kubectl command that removes the cause has to run before the undo
-                has_fix = error.hint.startswith("kubectl ") or error.code.startswith("helper.")
+                has_fix = begins_with_command(error.hint, "kubectl") or error.code.startswith("helper.")
                 fix_first = Hint(error.hint, "\n") if has_fix else ""
                 raise RunFailed(
                     f"could not undo: {entry.act.text}: {error.message}",

@@ -13,7 +13,7 @@ from dataclasses import replace
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.disk_space import shortage_error
-from hasteward.domain.errors import HastewardError, InvalidInput, Refused
+from hasteward.domain.errors import HastewardError, Refused, SettingMissing
 from hasteward.pipelines.common.waiting import Wait
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import NETWORK_POLICIES, PODS, ApiConflict, ApiNotFound, Json, PodRef
@@ -56,17 +56,16 @@ wait
 
 #: the namespace that deploy/verify and the chart create
 USUAL_NAMESPACE = "hasteward-drills"
-NO_NAMESPACE = "the scratch server needs a namespace for its pod, preferably a separate one"
 
 
 def scratch_namespace(options: DrillOptions) -> str:
     """Return the namespace for the pod. Raises InvalidInput if none was given."""
     if not options.namespace:
-        raise InvalidInput(
-            NO_NAMESPACE,
+        raise SettingMissing(
+            "the scratch server needs a namespace for its pod, preferably a separate one",
             hint=f"add --scratch-namespace {USUAL_NAMESPACE}   # deploy/verify creates that namespace",
             code="setting.missing",
-        )
+        ).named("scratch_namespace")
     return options.namespace
 
 

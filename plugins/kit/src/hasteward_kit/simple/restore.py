@@ -17,6 +17,7 @@ from hasteward.domain.events import PhaseStarted, Warned
 from hasteward.domain.plan import GivenUp, Plan, Reversal, Step, outdated
 from hasteward.domain.units import size
 from hasteward.ports.context import (
+    ChecksumMatch,
     EngineContext,
     RestoreOptions,
     RestoreOutcome,
@@ -105,7 +106,7 @@ def _upload(
     context.reporter.emit(PhaseStarted("restore", f"uploading the dump to {target.place}"))
     check = script_for(engine, context, engine.check_command or "true", with_secrets=False)
     end = target.upload(source, engine.dump_file, check)
-    passed = [f"digest verified in {target.place}"]
+    passed: list[str] = [ChecksumMatch(f"digest verified in {target.place}")]
     if end.status and not force:
         raise Refused(
             f"nothing was loaded, because check_command {end}",

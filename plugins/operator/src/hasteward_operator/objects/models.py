@@ -165,6 +165,7 @@ class Status(Part):
 
     phase: Phase | None = None
     message: str | None = Field(None, description="What the run waits for, its result, or its error.")
+    error: str | None = Field(None, description="The code of the error, if the run has failed.")
     snapshot: str | None = Field(None, description="The id of the snapshot.")
     repository: str | None = Field(None, description="The BackupRepository.")
     job: str | None = Field(None, description="The name of the last Job, in the operator's namespace.")
@@ -195,6 +196,7 @@ class PlanStatus(Part):
     title: str | None = None
     steps: tuple[str, ...] = ()
     replaces: tuple[str, ...] = Field((), description="The live data that is replaced.")
+    subjects: str | None = Field(None, description="The first few of these, without details such as sizes.")
     lacks: tuple[str, ...] = Field(
         (), description="What will not come back, each with its reason and remedy."
     )
@@ -213,6 +215,7 @@ class DatabaseRestoreStatus(Status):
         description="A digest of this object's UID, the target, the snapshot or moment and what is replaced.",
     )
     run: str | None = Field(None, description="The id of the run, written before it changes any live data.")
+    wait: str | None = Field(None, description="What the running restore is waiting for, in its own words.")
     restored: tuple[str, ...] = Field((), description="The data that was restored.")
     kept: tuple[str, ...] = Field((), description="Where the pre-restore copies are.")
     lacks: tuple[str, ...] = Field(

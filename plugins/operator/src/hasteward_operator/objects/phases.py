@@ -35,7 +35,7 @@ from hasteward_operator.policies.kinds import BACKUPS, OBJECTS, RESTORES
 from hasteward_operator.policies.objects import read
 from hasteward_operator.publishing.statuses import condition
 from hasteward_operator.restore_lock import TAKEN
-from hasteward_operator.restore_waits import WAIT_SEPARATOR
+from hasteward_operator.restore_waits import running_message
 
 Tasks = Mapping[Task, Outcome | None]
 
@@ -216,8 +216,9 @@ def _plan_fields(task: Task, outcome: Outcome) -> Json:
     lists = {name: list(facts.get(name) or ()) for name in ("steps", "replaces", "notes", "warnings")}
     if facts.get("lacks"):
         lists["lacks"] = list(facts["lacks"])
+    subjects = {"subjects": facts["subjects"]} if facts.get("subjects") else {}
     return _task_fields(task, outcome) | {
-        "plan": {"title": facts.get("title", "")} | lists | _full_ids(facts),
+        "plan": {"title": facts.get("title", "")} | subjects | lists | _full_ids(facts),
         "token": facts["token"],
     }
 
@@ -236,7 +237,7 @@ def _confirmation_message(body: Json, spec: DatabaseRestoreSpec, planned: Json) 
     meta = body["metadata"]
     plan = planned["plan"]
     wrong = "spec.confirm is not the token of this plan. " if spec.confirm else ""
-    subjects = some_of([text.partition(" (")[0] for text in plan.get("replaces") or ()])
+    subjects = plan.get("subjects") or some_of(plan.get("replaces") or ())  # 0.2.3 has stored no subjects
     replaces = f"It replaces {subjects}. " if subjects else ""
     lacks = "It does not bring back all. " if plan.get("lacks") else ""
     change = f"""'{{"spec":{{"confirm":"{planned["token"]}"}}}}'"""
@@ -249,8 +250,10 @@ def _started_state(body: Json, runs: Tasks) -> ObjectState:
     task, outcome = _deciding_run(runs)
     fields = _stored_plan_fields(body) | _task_fields(task, outcome)
     if outcome is None:
-        message = running_message(body, f"the {task.kind} runs as {task.name}")
-        return ObjectState(Phase.RUNNING, "Running", message, fields)
+        # A restore writes ``status.wait`` itself.
+        if wait := (body.get("status") or {}).get("wait", ""):
+            fields["wait"] = wait
+        return ObjectState(Phase.RUNNING, "Running", running_message(task.kind, task.name, wait), fields)
     fields["startTime"] = stamp(outcome.begun.replace(microsecond=0))
     fields["completionTime"] = stamp(outcome.ended.replace(microsecond=0))
     if outcome.succeeded:
@@ -271,13 +274,7 @@ def _started_state(body: Json, runs: Tasks) -> ObjectState:
     elif task.kind is TaskKind.RESTORE:
         why += ". No live data was replaced"
     reason = "PlanChanged" if outcome.error == "gate.token" else "Failed"
-    return ObjectState(Phase.FAILED, reason, why, fields)
-
-
-def running_message(body: Json, message: str) -> str:
-    """Return the `message` for a running object, with the wait that its run has appended to it, if any."""
-    current = str((body.get("status") or {}).get("message", ""))
-    return current if current.startswith(message + WAIT_SEPARATOR) else message
+    return ObjectState(Phase.FAILED, reason, why, fields | {"error": code})
 
 
 def _deciding_run(runs: Tasks) -> tuple[Task, Outcome | None]:

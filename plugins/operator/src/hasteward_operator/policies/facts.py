@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import re
 import shlex
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from datetime import datetime
 
-from hasteward.domain.snapshots.gaps import BackupGap
+from hasteward.domain.backups.shrink_hint import shrink_hint
+from hasteward.domain.snapshots.gaps import SHRUNK, BackupGap
 from hasteward.domain.suggestion import Suggestion, kubectl
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import Json
@@ -84,8 +84,10 @@ def _with_annotation_hint(gap: BackupGap) -> BackupGap:
 
     Users cannot add a flag to the operator's Jobs.
     """
-    hint = re.sub("add --may-shrink (.+)", rf"add \1 to the annotation {PREFIX}may-shrink", gap.hint)
-    return replace(gap, hint=hint)
+    if gap.code != SHRUNK or not gap.hint:
+        return gap
+    how = f"{{}} to the annotation {PREFIX}may-shrink"
+    return replace(gap, hint=shrink_hint(gap.subject, gap.losses, gap.more_losses, how=how))
 
 
 def _is_alike(gap: BackupGap, other: BackupGap) -> bool:

@@ -24,6 +24,7 @@ from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.hookspecs import hookimpl
 from hasteward.ports.context import (
+    ChecksumMatch,
     DumpOptions,
     DumpProof,
     DumpSink,
@@ -256,7 +257,7 @@ class ToyEngine(EngineSpec):
         with contextlib.suppress(HastewardError):  # the data is live
             tell(context, place, "toyrecord", restores.ended(run.id).text)
         kept_files = (kept,) if options.keep_old else ()
-        return RestoreOutcome(("box",), kept_files, ("the digest was compared in the pod",))
+        return RestoreOutcome(("box",), kept_files, (ChecksumMatch("the digest was compared in the pod"),))
 
     @hookimpl
     def export(

@@ -116,7 +116,8 @@ def test_a_file_is_no_sidecar_by_its_name_alone_and_the_plan_names_what_is_repla
 
     assert texts(site) == live | dict.fromkeys(["2024-journal", "2025", "gone/2025"], "saved")
     assert streamed.approval.plans[-1].replaced[1:] == (f"{site}/2024-journal", f"{site}/2025")
-    assert done.outcome.checks[-2:] == (f"replaced: {site}/2024-journal, {site}/2025", f"added: {site}/gone")
+    assert done.outcome.replaced == (f"{site}/2024-journal, {site}/2025",)
+    assert done.outcome.added == (f"{site}/gone",)
     with pytest.raises(InvalidInput, match="nothing was restored"):
         streamed.restore(include_path=("2024",), exclude_path=("20*",))
 

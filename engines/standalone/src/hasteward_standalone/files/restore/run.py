@@ -212,11 +212,13 @@ class _Restore:
             notes.append(f"{describe_writers(open_files)}: restart that program after the restore")
         notes += _notes_on_content(stage.saved, self.targets, self.include, self.exclude)
         notes += check_permissions(stage.context, site.where, _all_parts(existing))
-        gives_up: list[str] = []
-        for target in existing:
-            gives_up += self._describe_replaced(target)
+        gives_up = [pair for target in existing for pair in self._describe_replaced(target)]
         reversible = tuple(Step(step, Reversal.REVERSIBLE) for step in steps)
-        plan = Plan(title, reversible, tuple(gives_up), tuple(notes), after=site.overlap.last)
+        plan = Plan(
+            title, reversible, tuple(text for text, _ in gives_up), tuple(notes), after=site.overlap.last
+        )
+        if self.include:
+            plan = replace(plan, by_file={**dict(gives_up), _note_on_include(self.include): ""})
         plan = replace(plan, picks_files=bool(self.include) or len(self.targets) < len(stage.saved.sizes))
         plan = replace(plan, lacks=tuple(_lacking_devices(stage.saved, site.where, self.targets)))
         return with_recovery(plan, {path: site.traces[path] for path in self.paths})
@@ -233,15 +235,16 @@ class _Restore:
             raise error.forcible()
         return found
 
-    def _describe_replaced(self, target: DirectoryTarget) -> Iterator[str]:
+    def _describe_replaced(self, target: DirectoryTarget) -> Iterator[tuple[GivenUp, str]]:
         """Yield the plan's lines on which live files of `target` are replaced, and whether they are kept.
 
+        Each comes with its wording for `Plan.by_file`.
         The patterns are part of the text, so that the confirmation token is valid only for these patterns.
         """
         fate = f"kept in {self.old}" if self.options.keep_old else "DELETED after the move"
         only = f" that match {', '.join(self.include)}" if self.include else ""
         but = f" except {', '.join(self.exclude)}" if self.exclude else ""
-        yield GivenUp(f"the files in {target.path}{only}{but}", fate)
+        yield GivenUp(f"the files in {target.path}{only}{but}", fate), ""
         if not self.include:
             return
         wanted = target.wanted
@@ -250,11 +253,15 @@ class _Restore:
         stays = wanted.exclude | Patterns.exactly(target.staying)
         paths = sorted(path for path in live if wanted.include.begins_at(path) and not stays.matches(path))
         for path in paths[:_MAX_NAMED_FILES]:
-            also = f"with its {', '.join(SIDECARS)}" if path in wanted.databases else "if the backup has it"
-            slash = "/" if live[path] else ""
-            yield GivenUp(f"{target.path}/{printable_name(path)}{slash}", also)
+            name = f"{target.path}/{printable_name(path)}{'/' if live[path] else ''}"
+            if path in wanted.databases:
+                database = GivenUp(name, f"with its {', '.join(SIDECARS)}")
+                yield database, f"{database} ({fate})"
+            else:
+                yield GivenUp(name, "if the backup has it"), f"{name} ({fate})"
         if paths[_MAX_NAMED_FILES:]:
-            yield GivenUp(f"more in {target.path}", str(len(paths) - _MAX_NAMED_FILES))
+            more = GivenUp(f"more in {target.path}", str(len(paths) - _MAX_NAMED_FILES))
+            yield more, f"{more} ({fate})"
 
     def carry_out(self) -> RestoreOutcome:
         """Record the run, extract the backup, swap it in, and keep or delete the old files.
@@ -300,8 +307,6 @@ class _Restore:
         swap_all(context, where, swaps, what="moving the files of {}", reverted=reverted)
         for files in arranged:
             context.reporter.emit(StepDone("restore", f"{files.parts.folder} has the restored files"))
-            if self.include:
-                checks += _describe_changes(files)
         kept = [f"{swap.part.path}/{self.old}" for swap in swaps]
         in_use = warn_of_holders(context, where, kept)
         if not self.options.keep_old:
@@ -310,8 +315,15 @@ class _Restore:
             store_records(context, where, ended)
         restored = tuple(files.parts.folder for files in arranged)
         lacks = self.stage.lost.lacks(where) if self.stage.lost else ()
+        picked = arranged if self.include else ()
         return RestoreOutcome(
-            restored, tuple(kept), tuple(checks), paths=self._saved_paths(arranged), lacks=lacks
+            restored,
+            tuple(kept),
+            tuple(checks),
+            paths=self._saved_paths(arranged),
+            lacks=lacks,
+            replaced=tuple(_name_entries(files, files.replaced) for files in picked if files.replaced),
+            added=tuple(_name_entries(files, files.added) for files in picked if files.added),
         )
 
     def _saved_paths(self, arranged: Sequence[StagedDirectory]) -> tuple[str, ...]:
@@ -363,11 +375,9 @@ def _all_parts(directories: Iterable[DirectoryTarget | StagedDirectory]) -> list
     return parts
 
 
-def _describe_changes(files: StagedDirectory) -> Iterator[str]:
-    """Yield the result lines that name the entries which a partial restore has replaced and added."""
-    for verb, paths in (("replaced", files.replaced), ("added", files.added)):
-        if paths:
-            yield f"{verb}: {some_of([f'{files.parts.folder}/{printable_name(path)}' for path in paths])}"
+def _name_entries(files: StagedDirectory, paths: Sequence[str]) -> str:
+    """Name the first few of these `paths` in a directory."""
+    return some_of([f"{files.parts.folder}/{printable_name(path)}" for path in paths])
 
 
 @contextlib.contextmanager
@@ -531,13 +541,17 @@ def _notes_on_content(
     if empty := [target.folder for target in targets if target.folder in saved.catalog.get(EMPTY, ())]:
         yield f"EMPTY in the snapshot: {', '.join(empty)}"
     if include:
-        yield f"only what matches {', '.join(include)} is replaced"
+        yield _note_on_include(include)
     if exclude:
         yield f"what matches {', '.join(exclude)} is not restored, and stays where it is"
     if changed := saved.catalog.get("changed"):
         yield f"changed during the backup: {some_of(changed)}"
     if as_files := saved.catalog.get("sqlite_as_files"):
         yield f"SQLite databases that were saved as files, and may be inconsistent: {some_of(as_files)}"
+
+
+def _note_on_include(include: Sequence[str]) -> str:
+    return f"only what matches {', '.join(include)} is replaced"
 
 
 def _free(printed: str, folder: str) -> int:

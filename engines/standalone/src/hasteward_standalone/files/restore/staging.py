@@ -7,7 +7,17 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path, PurePosixPath
 
-from hasteward import EngineContext, Hint, InvalidInput, Place, Suggestion, capture, rounded_size, upload
+from hasteward import (
+    ChecksumMatch,
+    EngineContext,
+    Hint,
+    InvalidInput,
+    Place,
+    Suggestion,
+    capture,
+    rounded_size,
+    upload,
+)
 from hasteward_standalone.collect.location import is_here
 from hasteward_standalone.facts.patterns import Patterns
 from hasteward_standalone.files.collect.backup import Chunks, DirectoryBackup, TarEntry
@@ -166,7 +176,7 @@ class Stage:
                 length = self._upload(argv, chunks, f"the files of {name}", digest)
             else:
                 length = self._extract_with_tar(by_folder[name], chunks, digest)
-            checks.append(f"{name}: {rounded_size(length)}, digest verified")
+            checks.append(ChecksumMatch(f"{name}: {rounded_size(length)}, digest verified"))
         return checks
 
     def _uploads(
@@ -241,7 +251,7 @@ class Stage:
         # restic's folder is still closed to other users, so none of them can put a link in the way
         renumber_files(Path(into, PurePosixPath(place).name), self.ownership.ids_for(target.path))
         self._take(target, PurePosixPath(place).name)
-        return f"{target.folder}: every piece of every file verified by restic"
+        return ChecksumMatch(f"{target.folder}: every piece of every file verified by restic")
 
     def arrange(self, targets: Sequence[DirectoryTarget], include: Sequence[str]) -> list[StagedDirectory]:
         """Prepare the extracted files for the swaps, and return the directories that have something to swap.

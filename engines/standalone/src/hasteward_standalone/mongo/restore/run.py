@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from hasteward import (
+    ChecksumMatch,
     ClusterRef,
     EngineContext,
     Lack,
@@ -156,7 +157,7 @@ def restore(
     return RestoreOutcome(
         tuple(record.databases),
         kept_names(record),
-        checks=(f"the archive verified by digest in {client.place}",),
+        checks=(ChecksumMatch(f"the archive verified by digest in {client.place}"),),
         switched_off=(*expiries.switched_off, *accounts.switched_off),
         lacks=tuple(Lack(LackKind.ROWS, str(name), _LATE_SERIES) for name in sorted(staging.left_out)),
     )

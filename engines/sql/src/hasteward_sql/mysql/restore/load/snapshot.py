@@ -10,6 +10,7 @@ from itertools import chain
 
 from hasteward import (
     AccessVerdict,
+    ChecksumMatch,
     EngineContext,
     Lack,
     LackKind,
@@ -632,7 +633,7 @@ def _verify_tables(context: EngineContext, server: Server, item: RestoreItem, lo
         differ = ", ".join(sorted(set(actual) ^ set(expected)))
         raise Unproven(f"the tables of {item.names.live} differ from the snapshot: {differ}")
     _report_other_engines(context, server, item, loaded)
-    text = f"{item.names.live}: {counted(len(actual), 'table')}, digest verified on the server"
+    text = ChecksumMatch(f"{item.names.live}: {counted(len(actual), 'table')}, digest verified on the server")
     context.reporter.emit(StepDone("restore", text, routine=True))
     return text
 

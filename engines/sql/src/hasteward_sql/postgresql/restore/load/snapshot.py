@@ -7,6 +7,7 @@ from functools import partial
 from itertools import takewhile
 
 from hasteward import (
+    ChecksumMatch,
     EngineContext,
     Lack,
     Piece,
@@ -156,7 +157,9 @@ class SnapshotLoader:
             self.checks += [*database.advanced, *database.aimed]
             self.lacks += database.lacks
             self.switched_off += database.switched_off
-        self.checks.append(f"{count} sections verified by digest in {self._destination.texts.where}")
+        self.checks.append(
+            ChecksumMatch(f"{count} sections verified by digest in {self._destination.texts.where}")
+        )
         if names := self._load_role_names():
             self.script("".join(map(drop_role, names)), f"dropping role {names[0]}")
 

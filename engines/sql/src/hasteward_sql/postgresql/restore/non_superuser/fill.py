@@ -15,6 +15,7 @@ from dataclasses import replace
 
 from hasteward import (
     Algorithm,
+    ChecksumMatch,
     HastewardError,
     PhaseStarted,
     Progress,
@@ -116,7 +117,7 @@ def fill(locked: LockedServer, target: PreparedRestore, source: RestoreSource) -
         if not _is_filled(locked, target):
             raise RunFailed(f"psql reported success, but {item.name} was not filled")
     loader.finished(output)
-    proof = f"verified by digest in {destination.texts.where} before the commit"
+    proof = ChecksumMatch(f"verified by digest in {destination.texts.where} before the commit")
     checks = (loader.check, *loader.advanced, *loader.aimed, proof)
     return RestoreOutcome(
         (item.name,),

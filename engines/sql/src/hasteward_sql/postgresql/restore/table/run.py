@@ -12,6 +12,7 @@ from functools import partial
 from typing import Any, cast
 
 from hasteward import (
+    ChecksumMatch,
     EngineContext,
     InvalidInput,
     Lack,
@@ -204,7 +205,10 @@ def restore_table(
         locked.end()
 
     table = dumped.table
-    checks = [f"{table}: {counted(table.rows, 'row')} verified by digest in {texts.where}", *loaded.details]
+    checks = [
+        ChecksumMatch(f"{table}: {counted(table.rows, 'row')} verified by digest in {texts.where}"),
+        *loaded.details,
+    ]
     if replica_status := wait_for_standbys(context, destination.login):
         checks.append(replica_status)
     kept = work.replacement.kept_names if work.replacement else ()
