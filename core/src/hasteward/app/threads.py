@@ -5,7 +5,6 @@ from __future__ import annotations
 import threading
 from collections import deque
 from collections.abc import Callable, Sequence
-from concurrent.futures import Future
 
 
 def map_in_threads[T, R](items: Sequence[T], act: Callable[[T], R], at_once: int = 4) -> list[R]:
@@ -40,6 +39,8 @@ def call_with_timeout[R](function: Callable[[], R], seconds: float) -> R:
 
     A thread cannot be stopped, so the call goes on after a timeout. It must only read.
     """
+    from concurrent.futures import Future  # imports logging, which most commands do without
+
     result: Future[R] = Future()
 
     def call() -> None:

@@ -32,6 +32,9 @@ def main(argv: Sequence[str] | None = None, world: World | None = None) -> int:
             return ExitCode.OK
     # collecting garbage during imports and parsing takes time and finds nothing
     gc.disable()
+    if argv is None:
+        # Python lists an archive that is not there. The search for plugins would import zipfile to open it.
+        sys.path[:] = [entry for entry in sys.path if not entry.endswith(".zip") or os.access(entry, os.F_OK)]
     from hasteward.cli.signals import handling_signals
     from hasteward.ports.interruption import signal_name
 

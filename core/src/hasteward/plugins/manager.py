@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Mapping
-from types import ModuleType, SimpleNamespace
+from collections.abc import Callable, Iterable, Mapping
+from types import FunctionType, ModuleType, SimpleNamespace
 from typing import Any, cast
 
 import pluggy
@@ -30,18 +30,20 @@ class _FastPluginManager(pluggy.PluginManager):
     """A plugin manager that inspects as few attributes as possible, because that slows down every start."""
 
     def parse_hookimpl_opts(self, plugin: object, name: str) -> pluggy.HookimplOpts | None:
-        """Skip dunder names, and a module's unmarked names, in pluggy's search for hook implementations."""
+        """Skip dunder names and a module's unmarked names, and read the mark of a plain function directly."""
         if name.startswith("__"):
             return None
-        if isinstance(plugin, ModuleType) and not hasattr(vars(plugin).get(name), f"{PROJECT}_impl"):
+        namespaces = (getattr(plugin, "__dict__", {}), *map(vars, type(plugin).__mro__))
+        member = next((namespace[name] for namespace in namespaces if name in namespace), None)
+        if isinstance(member, FunctionType):
+            return getattr(member, f"{PROJECT}_impl", None)
+        if isinstance(plugin, ModuleType) and not hasattr(member, f"{PROJECT}_impl"):
             return None
         return super().parse_hookimpl_opts(plugin, name)
 
     def parse_hookspec_opts(self, module_or_class: Any, name: str) -> pluggy.HookspecOpts | None:
-        """Skip dunder names in pluggy's search for hook specifications too."""
-        if name.startswith("__"):
-            return None
-        return super().parse_hookspec_opts(module_or_class, name)
+        """Read the mark directly: `check_signatures` adds nothing but marked functions."""
+        return getattr(vars(module_or_class).get(name), f"{PROJECT}_spec", None)
 
 
 def new_manager(name: str, plugin: object) -> pluggy.PluginManager:
@@ -68,19 +70,25 @@ def check_hooks(
     manager: pluggy.PluginManager, declared: Declarations, *, is_engine: bool, is_built_in: bool = False
 ) -> None:
     """Raise an error if the manager's plugin has an unknown hook, or a hook with a wrong signature."""
-    specifications = {}
+    known = []
     for name, hook in vars(manager.hook).items():
         if is_engine and len(hook.get_hookimpls()) > 1:
             raise InvalidInput(f"the engine implements the hook {name}() more than once")
         if name in declared and declared[name].is_for(is_engine=is_engine, is_built_in=is_built_in):
-            specifications[name] = getattr(declared[name].namespace, name)
+            known.append(name)
         elif not all(implementation.optionalhook for implementation in hook.get_hookimpls()):
             raise InvalidInput(
                 f"unknown hook {name!r}; if a plugin that is absent or disabled declares it, mark it"
                 " optionalhook=True"
             )
-    # Only the implemented hooks are added, because each takes time at every start.
-    if specifications:
+    # Each check takes time at every start. A test checks the signatures of the built-in plugins instead.
+    if not is_built_in:
+        check_signatures(manager, declared, known)
+
+
+def check_signatures(manager: pluggy.PluginManager, declared: Declarations, hooks: Iterable[str]) -> None:
+    """Raise an error if the manager's plugin implements one of `hooks` with a wrong signature."""
+    if specifications := {name: getattr(declared[name].namespace, name) for name in hooks}:
         manager.add_hookspecs(cast("type", SimpleNamespace(**specifications)))
 
 
