@@ -13,8 +13,9 @@ import pytest
 from hasteward.domain.errors import DependencyError, Refused
 from hasteward.domain.plan import Reversal
 from hasteward.domain.repair import Act, ActState, Entry, Record, RepairPlan, Target, Treatment
-from hasteward.domain.report import Remediation
+from hasteward.domain.report import Diagnosis, Remediation, Severity
 from hasteward.pipelines.common.journal import create_journal, load_journal
+from hasteward.pipelines.repair.journal_finding import with_unfinished_repair
 from hasteward.ports.context import EngineContext
 from hasteward.ports.host import HostRef
 from hasteward.ports.site import JournalContent
@@ -83,6 +84,24 @@ def test_another_prefix_is_refused_with_the_recorded_one(
 
     assert caught.value.code == "journal.other_via"
     assert caught.value.hint == f"hasteward {verb} -e toy -c box -n db --via {flag}\n{GIVE_UP}{file}"
+
+
+@pytest.mark.parametrize(
+    ("is_damaged", "cause"), [(False, "another --via"), (True, "cannot read the journal")]
+)
+def test_triage_names_a_journal_that_it_cannot_use(cause: str, *, is_damaged: bool) -> None:
+    file = journal_file(run_with())
+    if is_damaged:
+        file.write_text("{")
+    world = ToyWorld()
+    fence = Diagnosis("fenced", Severity.WARNING, "box-2 is fenced", (), "lift the fence")
+    report = replace(world.triage(world.engine), maintenance="box-2 is fenced", diagnoses=(fence,))
+
+    first, second = with_unfinished_repair(run_with("ssh", "db2"), report).diagnoses
+
+    assert (first.id, second.remedy) == ("repair-unfinished", "")
+    assert cause in first.evidence[0]
+    assert first.remedy.endswith(f"{GIVE_UP}{file}")
 
 
 def test_a_machine_that_shares_the_home_continues_only_through_ssh() -> None:

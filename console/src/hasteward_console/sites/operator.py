@@ -263,7 +263,7 @@ def _plan_json(status: hw.Json) -> hw.Json:
     replaces = status.get("replaces", ())
     notes = status.get("notes", ())
     plan = {"title": status.get("title", ""), "steps": steps, "givesUp": replaces, "notes": notes}
-    return plan | {"lacks": _lacks_json(status.get("lacks", ()))}
+    return plan | {"byFile": {}, "lacks": _lacks_json(status.get("lacks", ()))}
 
 
 def _lacks_json(items: Iterable[str]) -> list[hw.Json]:

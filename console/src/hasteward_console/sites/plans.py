@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import secrets
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterable, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from http import HTTPStatus
@@ -116,6 +116,8 @@ class Plans:
         # a repair overwrites members also if no commit is lost by that
         replaces_data = plan_json["givesUp"] or command == "repair"
         patterns = order.values.get("include_path")
+        # The user has picked files, and has never seen the patterns that stand for them.
+        wording = plan_json["byFile"] if patterns else {}
         at_latest = order.values.get("at") == LATEST
         plan = Plan(
             id=secrets.token_hex(16),
@@ -123,8 +125,8 @@ class Plans:
             cluster=order.cluster.key,
             title=plan_json["title"],
             steps=tuple(Step(step["text"], step["reversal"]) for step in plan_json["steps"]),
-            gives_up=_by_file(plan_json, "givesUp"),
-            notes=_by_file(plan_json, "notes"),
+            gives_up=_reworded(plan_json["givesUp"], wording),
+            notes=_reworded(plan_json["notes"], wording),
             warnings=draft.warnings,
             name_to_type=order.cluster.title if replaces_data else "",
             command_line=draft.command_line,
@@ -264,7 +266,6 @@ def _requester_name(user: User) -> str:
     return f"{user.name} (console)"
 
 
-def _by_file(plan: hw.Json, name: str) -> tuple[str, ...]:
-    """Return a plan's list `name`. If files were picked, it speaks of them and not of our patterns."""
-    wording = plan.get("byFile", {})
-    return tuple(filter(None, (wording.get(text, text) for text in plan[name])))
+def _reworded(texts: Iterable[str], wording: Mapping[str, str]) -> tuple[str, ...]:
+    """Apply a plan's ``byFile``. Any other text stays as it is, so that no replaced data is hidden."""
+    return tuple(filter(None, (wording.get(text, text) for text in texts)))

@@ -206,6 +206,14 @@ def test_a_cluster_whose_table_cannot_be_used_is_a_reason(server: Server) -> Non
     assert "cluster wiki cannot be used" in done.out
 
 
+def test_jobs_without_their_plugin_lead_to_the_list_of_plugins(
+    server: Server, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("HASTEWARD_DISABLE_PLUGINS", "hosts")
+
+    assert "which is switched off\n  next: hasteward plugins" in server("get", "status").out
+
+
 def test_a_cluster_without_a_job_is_listed_and_is_no_alarm(server: Server) -> None:
     server.file.write_text(f'{FILE}clusters = ["box"]\n[clusters.wiki]\nengine = "toy"\nnamespace = "db"')
 

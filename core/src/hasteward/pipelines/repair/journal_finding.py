@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from hasteward.domain.errors import HastewardError
+from hasteward.domain.errors import HastewardError, Refused
 from hasteward.domain.report import Diagnosis, Severity, TriageReport
 from hasteward.domain.suggestion import Suggestion
 from hasteward.pipelines.common.journal import load_journal
 from hasteward.pipelines.common.site import site_of
 from hasteward.ports.context import EngineContext
+
+_FINDING = "repair-unfinished"
 
 
 def with_unfinished_repair(context: EngineContext, report: TriageReport) -> TriageReport:
@@ -23,6 +25,10 @@ def with_unfinished_repair(context: EngineContext, report: TriageReport) -> Tria
     cluster = report.cluster
     try:
         journal = load_journal(context, cluster)
+    except Refused as error:  # There is a journal, but it is damaged or may be another server's.
+        severity = Severity.WARNING if report.healthy else Severity.CRITICAL
+        finding = Diagnosis(_FINDING, severity, "a repair may be unfinished", (error.message,), error.hint)
+        return _led_by(finding, report)
     except HastewardError:  # A triage must work without the privilege to read journals.
         return report
     if journal is None:
@@ -41,7 +47,7 @@ def with_unfinished_repair(context: EngineContext, report: TriageReport) -> Tria
     if report.maintenance and fenced:
         evidence.append(f"do not change this by hand: {report.maintenance}")
     finding = Diagnosis(
-        "repair-unfinished",
+        _FINDING,
         Severity.CRITICAL if is_critical else Severity.WARNING,
         summary,
         tuple(evidence),
@@ -49,6 +55,11 @@ def with_unfinished_repair(context: EngineContext, report: TriageReport) -> Tria
     )
     if not fenced:  # only postponed acts are left, and they may wait for what the other findings name
         return replace(report, diagnoses=(*report.diagnoses, finding))
+    return _led_by(finding, report)
+
+
+def _led_by(finding: Diagnosis, report: TriageReport) -> TriageReport:
+    """Return the report with `finding` first, and without the commands of the other findings."""
     others = (replace(diagnosis, remedy="") for diagnosis in report.diagnoses)
     return replace(report, diagnoses=(finding, *others))
 

@@ -222,7 +222,7 @@ def _configuration_problem(what: str, error: HastewardError) -> Evidence:
         code=error.code,
         summary=f"{what} cannot be used",
         text=error.message,
-        next=Suggestion("doctor"),
+        next=Suggestion("plugins" if error.code == "plugin.disabled" else "doctor"),
         unread=True,
     )
     return Evidence("", (fact,))
