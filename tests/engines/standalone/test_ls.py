@@ -135,8 +135,8 @@ def test_each_table_of_postgresql_comes_back_by_its_entry(app: Any, keeper: Any)
 def test_all_tables_are_listed_even_if_the_manifest_is_full(
     app: Any, keeper: Any, monkeypatch: pytest.MonkeyPatch, most: int, sized: list[bool]
 ) -> None:
-    for module in ("kit.processes.sections", "domain.snapshots.manifest"):
-        monkeypatch.setattr(f"hasteward.{module}.MAX_PARTS", most)
+    for module in ("hasteward_kit.processes.sections", "hasteward.domain.snapshots.manifest"):
+        monkeypatch.setattr(f"{module}.MAX_PARTS", most)
     app.psql("CREATE TABLE a AS SELECT 1; CREATE TABLE b AS SELECT 1", "app")
     keeper.backup(databases=("app",))
 
