@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from types import FunctionType
 from typing import Any, NamedTuple
 
 from hasteward.domain.errors import InvalidInput
@@ -34,11 +35,13 @@ Declarations = Mapping[str, Declaration]
 def with_hooks_of(known: Declarations, namespaces: Iterable[Any], owner: str) -> Declarations:
     """Return `known`, and the hooks that the plugin `owner` specifies in these classes or modules.
 
-    Inherited hooks do not count. Raises InvalidInput if a name is taken, or a namespace has no hook.
+    Inherited hooks and static methods do not count. Raises InvalidInput if a name is taken, or a namespace
+    has no hook.
     """
     declarations = dict(known)
     for namespace in namespaces:
-        names = [name for name, member in vars(namespace).items() if hasattr(member, f"{PROJECT}_spec")]
+        functions = {name: member for name, member in vars(namespace).items() if type(member) is FunctionType}
+        names = [name for name, function in functions.items() if hasattr(function, f"{PROJECT}_spec")]
         if not names:
             raise InvalidInput(
                 f"hookspecs() names {namespace.__name__}, in which nothing is marked @hookspec"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import inspect
 from collections.abc import Callable, Iterable, Mapping
-from types import FunctionType, ModuleType, SimpleNamespace
+from types import FunctionType, MemberDescriptorType, MethodType, SimpleNamespace
 from typing import Any, cast
 
 import pluggy
@@ -30,14 +30,15 @@ class _FastPluginManager(pluggy.PluginManager):
     """A plugin manager that inspects as few attributes as possible, because that slows down every start."""
 
     def parse_hookimpl_opts(self, plugin: object, name: str) -> pluggy.HookimplOpts | None:
-        """Skip dunder names and a module's unmarked names, and read the mark of a plain function directly."""
+        """Read the mark of a plain function directly, and leave only what may be a method to pluggy."""
         if name.startswith("__"):
             return None
         namespaces = (getattr(plugin, "__dict__", {}), *map(vars, type(plugin).__mro__))
         member = next((namespace[name] for namespace in namespaces if name in namespace), None)
-        if isinstance(member, FunctionType):
+        # Only its type is asked: any attribute of a lazy object, such as Flask's `request`, may raise.
+        if type(member) is FunctionType:
             return getattr(member, f"{PROJECT}_impl", None)
-        if isinstance(plugin, ModuleType) and not hasattr(member, f"{PROJECT}_impl"):
+        if not issubclass(type(member), MethodType | staticmethod | classmethod | MemberDescriptorType):
             return None
         return super().parse_hookimpl_opts(plugin, name)
 
