@@ -128,12 +128,12 @@ def test_a_restore_of_one_file_speaks_of_that_file_and_not_of_patterns(
 
     gives_up, page = restored()
     assert gives_up == []
-    assert f"<dt>Restored</dt><dd>{file}</dd></div>" in page
+    assert f"<dt>Restored</dt><dd>{html.escape(str(file))}</dd></div>" in page
     assert "<dt>Pre-restore copy" not in page
 
     (live,), page = restored()
     assert live.startswith(f"{file} (kept in ")
-    assert f"<dt>Replaced</dt><dd>{file}</dd></div>" in page
+    assert f"<dt>Replaced</dt><dd>{html.escape(str(file))}</dd></div>" in page
     assert "<dt>Pre-restore copy" in page
 
 

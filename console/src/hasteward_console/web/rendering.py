@@ -16,6 +16,7 @@ from starlette.responses import HTMLResponse, RedirectResponse, Response
 
 import hasteward as hw
 from hasteward_console.model.figures import size_changes
+from hasteward_console.model.file_restores import result_by_file
 from hasteward_console.model.losses import copy_name, describe
 from hasteward_console.sites.backup_contents import entry_name, place_of, restorable
 
@@ -87,6 +88,7 @@ _TEMPLATES.globals |= {
     "with_flags": hw.with_flags,
     "copy_name": copy_name,
     "describe": describe,
+    "result_by_file": result_by_file,
     "entry_name": entry_name,
     "place_of": place_of,
     "restorable": restorable,
