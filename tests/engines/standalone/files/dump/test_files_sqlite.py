@@ -74,6 +74,14 @@ def test_a_database_in_use_comes_back_whole_and_without_a_wal(
     assert app.execute("SELECT count(*) FROM t").fetchone() == (2,)
     assert (site / f"{NAME}-wal").exists()
 
+    app.close()
+    (site / NAME).unlink()
+    write(site, {f"{NAME}-wal": "left"})
+    either.restore(include_path=("it*[?]",))
+
+    assert either.approval.plans[-1].gives_up[1:] == (f"{site}/{NAME}-wal (left of its database)",)
+    assert rows(site / NAME) == ["saved"]
+
 
 @pytest.mark.skipif(os.getuid() != 0, reason="other owners need root")
 @pytest.mark.parametrize("programs", [(), ("sqlite3", "setpriv")], ids=["python", "sqlite3"])

@@ -252,11 +252,17 @@ class _Restore:
         live = Finder(stage.context, stage.where, stage.tar.algorithm).all(target.path)
         stays = wanted.exclude | Patterns.exactly(target.staying)
         paths = sorted(path for path in live if wanted.include.begins_at(path) and not stays.matches(path))
+        # A database replaces its sidecars too, which may be all that is left of it.
+        missing = (path for path in wanted.databases if path not in live and wanted.include.matches(path))
+        sidecars = {path + suffix for path in missing if not stays.matches(path) for suffix in SIDECARS}
+        leftovers = sorted(path for path in sidecars if path in live and not wanted.include.matches(path))
+        paths += leftovers
         for path in paths[:_MAX_NAMED_FILES]:
             name = f"{target.path}/{printable_name(path)}{'/' if live[path] else ''}"
-            if path in wanted.databases:
-                database = GivenUp(name, f"with its {', '.join(SIDECARS)}")
-                yield database, f"{database} ({fate})"
+            if path in wanted.databases or path in leftovers:
+                detail = "left of its database" if path in leftovers else f"with its {', '.join(SIDECARS)}"
+                text = GivenUp(name, detail)
+                yield text, f"{text} ({fate})"
             else:
                 yield GivenUp(name, "if the backup has it"), f"{name} ({fate})"
         if paths[_MAX_NAMED_FILES:]:
