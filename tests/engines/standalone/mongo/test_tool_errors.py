@@ -49,8 +49,11 @@ def test_a_failed_claim_of_the_lock_reports_only_its_cause(
     tool = tmp_path / "mongorestore"
     tool.write_text(f"#!/bin/sh\necho '{log}' >&2; exit 1\n")
     tool.chmod(0o755)
-    script = f"PATH={tmp_path}:$PATH; exec 7</dev/null\n{_HOLD}"
-    argv = [*shell, "-c", script, "sh", "claim", "tick", "tock", "release", "mongorestore", "mongorestore"]
+    # more than a pipe holds, so the tool is certain to end before its input is written
+    unread = "x" * 100_000
+    (tmp_path / "config").write_text(unread)
+    script = f"PATH={tmp_path}:$PATH; exec 7<{tmp_path}/config\n{_HOLD}"
+    argv = [*shell, "-c", script, "sh", unread, "tick", "tock", "release", "mongorestore", "mongorestore"]
 
     ended = subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
 

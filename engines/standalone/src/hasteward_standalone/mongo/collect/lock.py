@@ -24,6 +24,7 @@ from hasteward_standalone.mongo.collect.journal import lock_in
 #: Arguments: the document, two beats and the release, as formats of printf; the commands for the document and
 #: for the others, in quotes; the options.
 #: A new child of a shell that traps TERM can lose that signal, so the heartbeat is started without the trap.
+#: If the tool fails before it reads, printf would report a broken pipe, which is not the cause.
 _HOLD = r"""trap '' PIPE
 trap : TERM HUP INT
 claim=$1 tick=$2 tock=$3 release=$4 first=$5 later=$6 f=$(cat <&7); shift 6
@@ -31,7 +32,8 @@ command -v mongorestore >/dev/null || { echo "mongorestore is not installed" >&2
 put() {
   bytes=$1 words=$2; shift 2
   eval "set -- $words \"\$@\""
-  printf "$bytes" | { printf '%s\n' "$f" | "$@" --config=/dev/fd/7 7<&0 <&9 2>&1; } 9<&0
+  printf "$bytes" 2>/dev/null |
+    { printf '%s\n' "$f" 2>/dev/null | "$@" --config=/dev/fd/7 7<&0 <&9 2>&1; } 9<&0
 }
 if ! said=$(put "$claim" "$first" "$@"); then
   failed=$(printf '\tFailed: ')
