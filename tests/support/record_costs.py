@@ -119,7 +119,8 @@ def main() -> int:
         return status
     recorded = costs.read()
     updated = updated_costs(recorded, inventory, arguments.runs)
-    outdated = inventory.marks.keys() - {cost.test for cost in updated}
+    untimed = inventory.marks.keys() - {cost.test for cost in updated}
+    outdated = {test for test in untimed if costs.needs_row(inventory.marks[test])}
     if arguments.check:
         outdated = must_be_updated(recorded, updated, inventory.marks)
     else:
