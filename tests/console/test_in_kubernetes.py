@@ -104,6 +104,29 @@ def test_a_restore_that_has_not_started_is_pending_and_kubectl_cancels_it(tmp_pa
     assert "PostgreSQL · db" in pages[2]
 
 
+@pytest.mark.long
+@pytest.mark.servers
+def test_the_page_of_a_restore_names_its_wait_and_offers_to_skip_a_bad_object(tmp_path: Path) -> None:
+    restore = {"apiVersion": f"{GROUP}/v1alpha1", "kind": "DatabaseRestore", "metadata": {"name": "back"}}
+    spec = {"cluster": "pg", "engine": "cnpg"}
+    waiting = {"phase": "Running", "wait": "waiting for <b>pg-1</b>"}
+    failed = {"phase": "Failed", "wait": None, "message": "an index failed", "error": "restore.object_failed"}
+    patch = ("patch", "-n", "db", "databaserestore/back", "--subresource=status", "--type=merge", "-p")
+    pages = []
+    with Lab.up(members=1) as lab:
+        kubectl(lab, "apply", "--server-side", "-k", f"{CHART}/../crds")
+        kubectl(lab, "create", "-n", "db", "-f", "-", stdin=json.dumps(restore | {"spec": spec}))
+        environment = without_settings(HOME=str(tmp_path), KUBECONFIG=str(lab.kubeconfig))
+        with started(environment, *tokens(tmp_path), "--published") as console:
+            console.clusters()
+            for status in (waiting, failed):
+                kubectl(lab, *patch, json.dumps({"status": status}))
+                pages.append(console.page("/runs/restore.db.back"))
+
+    assert ["The run is waiting for &lt;b&gt;pg-1" in page for page in pages] == [True, False]
+    assert ["<b>Skip it</b>" in page for page in pages] == [False, True]
+
+
 @pytest.fixture
 def lab() -> Iterator[Lab]:
     """A new lab for each test, because the tests stop members, change CRDs and count runs."""
