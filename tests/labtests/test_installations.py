@@ -129,7 +129,10 @@ def test_a_role_of_kustomize_that_lacks_a_rule_is_not_used_until_helm_may_take_i
 def test_an_upgrade_from_0_2_2_deletes_nothing_that_kustomize_has_made(checkout: Checkout) -> None:
     checkout.run(INSTALL.replace("deploy/chart", "tests/compatibility/9a6f843c/chart.tgz"))
     # These are still a part of the release, but no longer have its annotations.
-    checkout.run("kubectl delete -k deploy/verify", "kubectl delete clusterrole hasteward-view")
+    # Deleting the namespace may remove its roles before kubectl gets to them.
+    checkout.run(
+        "kubectl delete -k deploy/verify --ignore-not-found", "kubectl delete clusterrole hasteward-view"
+    )
     checkout.run("kubectl apply -k deploy/verify", "kubectl apply -k deploy/rbac")
     checkout.run("helm show crds deploy/chart | kubectl apply --server-side --force-conflicts -f -")
     before = checkout.uids("verify", "rbac")
