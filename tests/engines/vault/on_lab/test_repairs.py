@@ -97,7 +97,9 @@ def test_with_the_majority_lost_for_good_a_survivor_goes_on_by_force_and_the_oth
     with pytest.raises(Refused, match="cannot tell which member has the latest data"):
         bao.repair(FakeRepository(), instance=ordinal, force=True)
     bao.lose(others[0])
-    report = bao.until(lambda found: found.authority is Authority.MAJORITY_LOST, seconds=120)
+    # It also counts as lost before it has a new PVC, but then not again until its server answers.
+    report = bao.until(lambda found: f"{others[0]} is empty" in found.authority_reason, seconds=120)
+    assert report.authority is Authority.MAJORITY_LOST
     assert [(d.id, d.severity) for d in report.diagnoses if d.id == "vault-majority-lost"]
     with pytest.raises(Refused, match="name the member to continue with"):
         bao.repair(FakeRepository(), instance=ordinal)

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from functools import cache, partial
 
@@ -29,7 +30,7 @@ from hasteward_vault.facts.answers import parse_ports, parse_volume
 from hasteward_vault.facts.bolt import BLOCK, Blocks
 from hasteward_vault.facts.objects import name_of
 from hasteward_vault.facts.raftfiles import LOG, PEERS, STORE, read_position
-from hasteward_vault.facts.shell import BLOCKS, LIST_FILES
+from hasteward_vault.facts.shell import BLOCKS, LIST_FILES, WRITTEN_MEANWHILE
 
 _TRIES = 3
 _CACHED_BLOCKS = 32  # blocks: two pages of the largest size
@@ -138,35 +139,55 @@ def _with_log(
     return result.value if isinstance(result, Known) else replace(member, log=result)
 
 
-def _read_raft_log(files: dict[str, partial[bytes]], source: str) -> Reading[RaftLog]:
+class _WrittenMeanwhileError(Exception):
+    """The server has written to a file while it was read."""
+
+
+class _BoltFile:
+    """Reads the blocks of a file. Its beginning, where most needed pages are, is read once and at once."""
+
+    def __init__(self, blocks: Blocks) -> None:
+        self._blocks = blocks
+        self._beginning = blocks(0, _CACHED_BLOCKS)
+        self.was_read_at_once = True
+
+    def __call__(self, first: int, count: int) -> bytes:
+        if first + count <= _CACHED_BLOCKS:
+            return self._beginning[first * BLOCK : (first + count) * BLOCK]
+        self.was_read_at_once = False
+        return self._blocks(first, count)
+
+    def is_unchanged(self) -> bool:
+        """Return whether nothing was written since the first read. Every write changes the beginning."""
+        return self._blocks(0, _CACHED_BLOCKS) == self._beginning
+
+
+def _read_raft_log(files: Mapping[str, Blocks], source: str) -> Reading[RaftLog]:
     """Read the peers and the end of the Raft log from those of the two BoltDB files that exist.
 
-    A write during the read can make sound files look damaged, so they are then read again. Every write
-    changes the beginning of its file. Raises RunFailed if the server keeps writing.
+    A write during the read can make sound files look damaged, so they are then read again. Raises RunFailed
+    if the server keeps writing.
+
+    The result is of the moment at which the store's beginning is read. A store that needs no other read may
+    change after it: an empty server writes to its small store at each attempt to join, every two seconds,
+    which is too often for a slow connection.
     """
     for _ in range(_TRIES):
-        beginnings = {name: blocks(0, _CACHED_BLOCKS) for name, blocks in files.items()}
-        cached = {name: _cached(blocks, beginnings[name]) for name, blocks in files.items()}
-        log = read_position(cached.get(STORE), cached.get(LOG), source)
-        if all(blocks(0, _CACHED_BLOCKS) == beginnings[name] for name, blocks in files.items()):
-            return log
+        with suppress(_WrittenMeanwhileError):
+            log = _BoltFile(files[LOG]) if LOG in files else None
+            store = _BoltFile(files[STORE]) if STORE in files else None
+            position = read_position(store, log, source)
+            is_store_whole = store is None or store.was_read_at_once or store.is_unchanged()
+            if is_store_whole and (log is None or log.is_unchanged()):
+                return position
     raise RunFailed("they changed while they were read", code="vault.files")
-
-
-def _cached(blocks: Blocks, beginning: bytes) -> Blocks:
-    """Return a reader that takes what it can from the file's `beginning`, where most needed pages are."""
-
-    def read(first: int, count: int) -> bytes:
-        if first + count <= _CACHED_BLOCKS:
-            return beginning[first * BLOCK : (first + count) * BLOCK]
-        return blocks(first, count)
-
-    return read
 
 
 def _read_blocks(context: EngineContext, pod: PodRef, path: str, first: int, count: int) -> bytes:
     """Read `count` blocks of a file in the pod, beginning with block number `first`."""
     answer = capture(short(context), pod, script(BLOCKS, path, str(first), str(count)))
+    if WRITTEN_MEANWHILE in answer.stderr:
+        raise _WrittenMeanwhileError
     if answer.exit_status != 0:
         raise RunFailed(f"{path} on {pod.name}: {' '.join(answer.stderr.split())}", code="vault.files")
     return answer.stdout

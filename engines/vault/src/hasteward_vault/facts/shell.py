@@ -189,12 +189,19 @@ w operator raft snapshot restore $1 /dev/stdin
 )
 
 WRITTEN_MEANWHILE = "the server wrote to its files during the capture"
+# Every write changes the beginning of its file, so an unchanged mark proves that nothing was written.
+_MARK = r"""
+mark() { if [ -f "$1" ]; then head -c 131072 "$1" | cksum; fi; }
+written() { echo 'WRITTEN_MEANWHILE' >&2; exit 75; }
+""".replace("WRITTEN_MEANWHILE", WRITTEN_MEANWHILE)
+
 #: $1 the data folder of an idle server. Writes all of it as a tar, for damaged files may have any name.
-#: Every write changes the beginning of its file, so an unchanged beginning proves that nothing was written
-#: meanwhile. Some tars refuse to write an empty archive, which is two blocks of zeros.
+#: Some tars refuse to write an empty archive, which is two blocks of zeros.
 #: $2 is not empty for a sealed server without usable data, which writes to vault.db at each attempt to join.
 #: That is every two seconds, and GNU tar exits with 1 if it notices.
-CAPTURE = r"""
+CAPTURE = (
+    _MARK
+    + r"""
 cd "$1" && ls -A >/dev/null || exit 1
 joining=$2
 set --
@@ -202,8 +209,6 @@ for f in * .[!.]* ..?*; do
   if [ "$f" != lost+found ] && { [ -e "$f" ] || [ -L "$f" ]; }; then set -- "$@" "$f"; fi
 done
 if [ $# = 0 ]; then exec head -c 1024 /dev/zero; fi
-mark() { if [ -f "$1" ]; then head -c 131072 "$1" | cksum; fi; }
-written() { echo 'WRITTEN_MEANWHILE' >&2; exit 75; }
 store=$(mark vault.db) log=$(mark raft/raft.db)
 { complaint=$(tar -cf - -- "$@" 2>&1 >&3); s=$?; } 3>&1
 if [ -n "$joining" ] && [ $s = 1 ] && [ "$complaint" = 'tar: vault.db: file changed as we read it' ]; then
@@ -214,12 +219,18 @@ fi
 if [ "$(mark raft/raft.db)" != "$log" ]; then written; fi
 if [ "$(mark vault.db)" != "$store" ] && { [ -z "$joining" ] || [ $s != 0 ]; }; then written; fi
 exit $s
-""".replace("WRITTEN_MEANWHILE", WRITTEN_MEANWHILE)
-
-#: $1 the file, $2 the first block of 4096 bytes, $3 how many
-BLOCKS = r"""
-exec dd if="$1" bs=4096 skip="$2" count="$3"
 """
+)
+
+#: $1 the file, $2 the first block of 4096 bytes, $3 how many. Fails if the file is written to meanwhile
+BLOCKS = (
+    _MARK
+    + r"""
+before=$(mark "$1")
+dd if="$1" bs=4096 skip="$2" count="$3" || exit
+if [ "$(mark "$1")" != "$before" ]; then written; fi
+"""
+)
 
 #: $1 the data folder, $2 a Raft configuration with this server as the only peer, applied when the server
 #: is next unsealed. Fails if another peers.json exists.
