@@ -91,8 +91,15 @@ def test_the_sessions_fit_into_a_container_beside_full_buffers(
 
 
 @pytest.mark.parametrize(
-    ("message", "killed"),
-    [("exited with 137: ", True), ("failed: exit code 137", True), ("exited with 3: line 137", False)],
+    ("message", "status", "killed"),
+    [
+        ("exited with 137: ", 137, True),
+        ("in other words", 137, True),
+        ("failed: exit code 137", None, True),
+        ("exited with 3: line 137", 3, False),
+    ],
 )
-def test_an_oom_kill_is_named(message: str, killed: bool) -> None:
-    assert ("OOM kill" in with_likely_cause(RunFailed(message)).message) == killed
+def test_an_oom_kill_is_named(message: str, status: int | None, killed: bool) -> None:
+    error = RunFailed(message).of_program("the load", status, "")
+
+    assert ("OOM kill" in with_likely_cause(error).message) == killed

@@ -26,7 +26,9 @@ SHUT_DOWN = "the server was shut down, as in a switchover"
     ],
 )
 def test_a_shutdown_is_named_even_if_the_container_then_kills_the_client(output: str, cause: str) -> None:
-    error = with_likely_cause(RunFailed(f"the load exited with 137: {output}", code="load.failed"))
+    failure = RunFailed(f"the load exited with 137: {output}", code="load.failed")
+
+    error = with_likely_cause(failure.of_program("the load", 137, output))
 
     assert error.message.startswith(cause)
     assert (error.code, "memory" in error.message + error.hint) == ("load.failed", False)

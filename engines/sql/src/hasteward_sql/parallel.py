@@ -55,7 +55,10 @@ _V2_NAMES = {
     "total_inactive_file": "inactive_file",
     "total_shmem": "shmem",
 }
-_SIGKILL = re.compile(r"(?:exited with|exit code:?|exit status) 137\b")
+#: the exit status of a shell for a program that got SIGKILL
+_KILLED = 137
+#: how a container runtime says so; its words may be all that an exec reports
+_RUNTIME_KILLED = re.compile(r"exit (?:code:?|status) 137\b")
 _NO_POD = Unread("it is not a pod")
 
 
@@ -216,7 +219,9 @@ def with_likely_cause(error: HastewardError) -> HastewardError:
     shut_down = with_shutdown(error)
     if shut_down is not error:
         return shut_down
-    if not isinstance(error, RunFailed) or not _SIGKILL.search(error.message):
+    if not isinstance(error, RunFailed):
+        return error
+    if error.program_status != _KILLED and not _RUNTIME_KILLED.search(error.message):
         return error
     return RunFailed(
         f"{error.message.rstrip(': ')}; it was killed, most likely for lack of memory (OOM kill)",

@@ -453,7 +453,7 @@ class Server:
             f"the database client in {self.where} exited with {answer.exit_status}: {reason}",
             hint=connection_hint(reason, self.place, given=bool(self.password)),
             code="sql.failed",
-        )
+        ).of_program("the database client", answer.exit_status, without_passwords(reason))
         self.name_option_files(error)
         return error
 

@@ -252,7 +252,8 @@ def one_line(text: str) -> str:
 
 def without_prompt(error: RunFailed) -> RunFailed:
     """Return a copy of `error` without the client program's password prompt in its message."""
-    return type(error)(_PROMPT.sub("", error.message), hint=error.hint, code=error.code)
+    copy = type(error)(_PROMPT.sub("", error.message), hint=error.hint, code=error.code)
+    return copy.of_program(error.program_task, error.program_status, _PROMPT.sub("", error.program_stderr))
 
 
 @contextlib.contextmanager
@@ -356,7 +357,8 @@ def _require_success(login: Login, answer: Captured) -> Captured:
     """Return `answer`, or raise RunFailed if psql exited with an error."""
     if answer.exit_status != 0:
         message = one_line(_PROMPT.sub("", answer.stderr)) or "no message"
-        raise RunFailed(f"psql in {login} exited with {answer.exit_status}: {message}", code="psql.failed")
+        error = RunFailed(f"psql in {login} exited with {answer.exit_status}: {message}", code="psql.failed")
+        raise error.of_program("psql", answer.exit_status, message)
     return answer
 
 

@@ -375,8 +375,8 @@ class SchemaLoader:
                     self._add_each(table, table.indexes)
                     break
                 if attempt == _TRIES or _DEADLOCK not in error.message:
-                    hint = "with --parallel 1, indexes grow with the rows and need no temporary files"
-                    raise RunFailed(error.message, hint=hint, code=error.code) from error
+                    error.hint = "with --parallel 1, indexes grow with the rows and need no temporary files"
+                    raise
                 self.workers.check()
             else:
                 break

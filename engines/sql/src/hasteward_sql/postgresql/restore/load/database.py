@@ -505,8 +505,8 @@ class DatabaseLoader:
         lacks_privilege = is_privilege_error(error.message) or '"file_fdw" has no handler' in error.message
         if self.role is None or error.hint or not lacks_privilege:
             return error
-        hint = f"it was loaded by an unprivileged role; {SUPERUSER_HINT}"
-        return RunFailed(error.message, hint=hint, code=error.code)
+        error.hint = f"it was loaded by an unprivileged role; {SUPERUSER_HINT}"
+        return error
 
     def define(self, definitions: bytes) -> None:
         """Create the database in a scratch server from a schema-only dump, with a load's privileges."""

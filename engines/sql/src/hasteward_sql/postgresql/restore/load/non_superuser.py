@@ -174,7 +174,8 @@ class NonSuperuserLoader(DatabaseLoader):
         better_hint = error.hint or what_to_provide(error.message, "")
         if better_hint or not sqlstate(error.message).startswith(_OBJECT_ERRORS):
             return error
-        return RunFailed(error.message, hint=hint, code=error.code)
+        error.hint = hint
+        return error
 
     def _edit_privileges(self, section: bytes, edit: Edit) -> bytes:
         """Rewrite the SQL of owners and privileges (`section`) for a non-superuser, and apply `edit` to it.

@@ -162,10 +162,8 @@ class TableLoad:
                 script = self.build.script(self.build.large_objects.renumbered(stored, self.build.table))
                 output = feed_section(context, login, argv, script, what=f"the load of {self.build.table}")
             except RunFailed as error:
-                hint = self._hint_for(error.message)
-                if error.hint or not hint:
-                    raise
-                raise RunFailed(error.message, hint=hint, code=error.code) from error
+                error.hint = error.hint or self._hint_for(error.message)
+                raise
             if self.build.whole:
                 for line in parse_report(output, self.build.staged.schema):
                     title, _, reason = line.partition(": ")
