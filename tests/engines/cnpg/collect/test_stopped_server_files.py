@@ -76,6 +76,12 @@ def test_the_end_of_valid_wal_is_found_past_the_last_checkpoint(
     assert tally.value.commits == 7
     assert tally.value.last
 
+    first_segment = segment_name(1, Lsn.parse(before), SEGMENT)
+    (api.servers["pg-1"].data / "pg_wal" / first_segment).unlink()
+    gone = read_tally(context, OWN, position, Lsn.parse(before), SEGMENT)
+    assert isinstance(gone, Illegible), gone
+    assert gone.reason.endswith(f"{first_segment} is not there")
+
 
 @pytest.mark.servers
 def test_segments_that_are_preallocated_and_empty_hide_nothing(

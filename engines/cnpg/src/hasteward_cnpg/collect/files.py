@@ -153,6 +153,8 @@ esac
 exit 0
 """
 )
+#: the exit status of `COUNT` if the segment of the start is missing
+_NO_SEGMENT = 66
 #: $1 data directory, $2 timeline, $3 start, $4 end, $5 segment of the start, checked first because pg_waldump
 #: waits five seconds for a missing one; $6 segment of the end, then the files that may hold it, best first
 COUNT = (
@@ -164,7 +166,7 @@ for f do
   [ "$f" = "$last" ] || stand_in "$w/$f" "$last"
   break
 done
-[ -f "$w/$first" ] || { echo "$first is not there" >&2; exit 1; }
+[ -f "$w/$first" ] || { echo "$first is not there" >&2; exit 66; }
 hide_empty "$t" "$s" "$first"
 o=$(pg_waldump -p "$w" -t "$t" -s "$s" -e "$e" -r Transaction) || exit
 printf '%s\n' "$o" | { n=0; l=; while IFS= read -r x; do
@@ -208,7 +210,7 @@ def script_output(context: EngineContext, place: DataLocation, script: str, *arg
     answer = capture(context, place.pod, argv)
     if answer.exit_status != 0:
         message = one_line(answer.stderr) or "no message"
-        if script is COUNT and lacks_wal(message):
+        if script is COUNT and (answer.exit_status == _NO_SEGMENT or lacks_wal(message)):
             raise NoPosition(message)
         raise RunFailed(f"reading the files in {place.pod} exited with {answer.exit_status}: {message}")
     return answer.stdout.decode("utf-8", "replace")

@@ -54,7 +54,7 @@ _COMMIT_TIME = re.compile(
 #: pg_waldump has read the WAL, and what it needs is missing or damaged
 _WAL_MISSING_OR_DAMAGED = re.compile(
     r"could not find (?:file|any WAL file|a valid record)|could not open file .*No such file"
-    r"|error in WAL record at|WAL segment size|is not there"
+    r"|error in WAL record at|WAL segment size"
 )
 #: the file system has refused a read; a file that does not exist is no such error
 _READ_ERROR = re.compile(
