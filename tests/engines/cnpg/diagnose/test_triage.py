@@ -337,7 +337,9 @@ def test_a_stopped_server_is_not_proof_of_anything(api: LocalKubernetes) -> None
         api.servers["pg-2"].remove()
 
     assert answer.assessments[1].health is Health.UNDETERMINABLE
-    assert "No such file or directory" in answer.assessments[1].missing[0]
+    assert answer.assessments[1].missing[0] == (
+        "psql on pg-2: no server listens on the socket (No such file or directory)"
+    )
 
 
 @pytest.mark.servers

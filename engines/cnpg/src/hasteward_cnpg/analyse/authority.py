@@ -238,8 +238,8 @@ def _question_if_unread(member: MemberEvidence, risk: str) -> OpenQuestion | Non
             is_serving = isinstance(member.pod, Known) and member.pod.value.serving
             may_be_up = is_serving or isinstance(member.pod, Unread)
             kind = Uncertainty.MEMBER_UNREAD if may_be_up else Uncertainty.MEMBER_DOWN
-            server_reason = member.server.reason if isinstance(member.server, Unread) else ""
-            distinct_reasons = dict.fromkeys((short_cause(server_reason), position_reason))
+            server_reason = short_cause(member.server) if isinstance(member.server, Unread) else ""
+            distinct_reasons = dict.fromkeys((server_reason, position_reason))
             reasons = "; ".join(reason for reason in distinct_reasons if reason)
             text = f"{member.name} could not be read ({reasons}){risk}"
             return OpenQuestion(kind, text, member.name, illegible=_is_illegible(member))

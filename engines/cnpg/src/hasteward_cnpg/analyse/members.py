@@ -227,8 +227,8 @@ def _server_health(
 ) -> _HealthResult:
     """Determine the health of a member whose pod is up, according to the role of its server."""
     match member.server:
-        case Absent(reason) | Unread(reason):
-            return _HealthResult(Health.UNDETERMINABLE, missing=(server_message(reason),))
+        case Absent() | Unread():
+            return _HealthResult(Health.UNDETERMINABLE, missing=(server_message(member.server),))
         case Known(server) if not server.in_recovery:
             return _primary_health(member, server, primary, primary_server)
         case Known(server) if member is primary:  # in a replica cluster, the primary is in recovery too
@@ -264,8 +264,8 @@ def _why_unread(server: Reading[ServerFacts]) -> tuple[str, ...]:
     match server:
         case Known():
             return ()
-        case Absent(reason) | Unread(reason):
-            return (server_message(reason),)
+        case Absent() | Unread():
+            return (server_message(server),)
 
 
 def _primary_health(

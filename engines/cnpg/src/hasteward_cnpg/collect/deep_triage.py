@@ -34,7 +34,7 @@ from hasteward_cnpg.collect.capacity import capacity_of_each
 from hasteward_cnpg.collect.clusters import data_claims
 from hasteward_cnpg.collect.files import DataLocation, read_checksum, read_files, read_tally, script_output
 from hasteward_cnpg.collect.logs import log_lines
-from hasteward_cnpg.collect.server import read_server
+from hasteward_cnpg.collect.server import read_server, server_reading
 from hasteward_cnpg.evidence.cluster import (
     UNREADABLE,
     BrokenControlFile,
@@ -255,7 +255,7 @@ class MemberFileReader:
         server: Reading[ServerFacts] = member.server
         pod = pod_of(self.cluster, member.name)
         for _ in range(_QUERY_TRIES):
-            server = attempt(f"psql on {member.name}", lambda: read_server(self.context, pod))
+            server = server_reading(member.name, lambda: read_server(self.context, pod))
             if isinstance(server, Known):
                 break
         return server

@@ -16,9 +16,11 @@ those in the default tablespace that lack their PG_VERSION, null if none).
 
 from __future__ import annotations
 
-from hasteward import EngineContext, PodRef
+from collections.abc import Callable
+
+from hasteward import EngineContext, Known, PodRef, RunFailed, Unread, attempt
 from hasteward_cnpg.collect.login import login_of
-from hasteward_cnpg.evidence.cluster import ServerFacts
+from hasteward_cnpg.evidence.cluster import PsqlFailed, ServerFacts
 from hasteward_cnpg.facts.server import parse_server
 from hasteward_sql.postgresql import KEPT_OF_D, Query, json_query, one_line
 
@@ -98,3 +100,19 @@ def server_query(context: EngineContext, pod: PodRef) -> Query[ServerFacts]:
 def read_server(context: EngineContext, pod: PodRef) -> ServerFacts:
     """Query the state of the server in `pod`. Raises HastewardError or ValueError if that fails."""
     return server_query(context, pod).run(context)
+
+
+def server_reading(member: str, read: Callable[[], ServerFacts]) -> Known[ServerFacts] | Unread:
+    """Return the result of `read` as `attempt` does, but keep what a failed psql has printed."""
+    source = f"psql on {member}"
+
+    def read_unless_psql_fails() -> Known[ServerFacts] | PsqlFailed:
+        try:
+            return Known(read(), source)
+        except RunFailed as error:
+            if error.code != "psql.failed":
+                raise
+            return PsqlFailed(f"{source}: {error.message}", source, error.program_stderr)
+
+    outcome = attempt(source, read_unless_psql_fails)
+    return outcome.value if isinstance(outcome, Known) else outcome

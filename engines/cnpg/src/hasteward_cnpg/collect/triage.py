@@ -31,7 +31,7 @@ from hasteward_cnpg.collect.deep_triage import compare_with, deepen, file_reader
 from hasteward_cnpg.collect.files import DataLocation, read_files
 from hasteward_cnpg.collect.logs import log_lines
 from hasteward_cnpg.collect.seeding import with_seeding
-from hasteward_cnpg.collect.server import read_server, server_query
+from hasteward_cnpg.collect.server import read_server, server_query, server_reading
 from hasteward_cnpg.collect.vacancies import with_vacancies
 from hasteward_cnpg.evidence.cluster import (
     ClaimState,
@@ -191,7 +191,7 @@ def reread(context: EngineContext, cluster: ClusterRef, member: str, place: Data
         claim=Known(ClaimState.BOUND, "the helper pod"),
         files=read_files(context, place),
     )
-    server = attempt(f"psql on {primary}", lambda: read_server(short(context), pod_of(cluster, primary)))
+    server = server_reading(primary, lambda: read_server(short(context), pod_of(cluster, primary)))
     primary_member = MemberEvidence(primary, named=True, pod=Unread("not read"), server=server)
     members = (primary_member, stopped_member)
     evidence = Evidence(facts, Known(len(members), "the plan"), members)
@@ -321,7 +321,7 @@ def _query_servers(
     servers: dict[str, Reading[ServerFacts]] = {}
     for name in pods:
         if name in queries:
-            servers[name] = attempt(f"psql on {name}", queries[name].result)
+            servers[name] = server_reading(name, queries[name].result)
         else:
             servers[name] = Unread(why_not_running[name])
     return servers

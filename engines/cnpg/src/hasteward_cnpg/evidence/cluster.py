@@ -15,6 +15,14 @@ from hasteward_cnpg.resources import SLOT_PREFIX
 
 
 @dataclass(frozen=True, slots=True)
+class PsqlFailed(Unread):
+    """psql has run and failed. `source` names the query, and `stderr` is what psql printed, on one line."""
+
+    source: str
+    stderr: str
+
+
+@dataclass(frozen=True, slots=True)
 class Illegible(Unread):
     """The read succeeded, but the files do not hold the answer, so reading again does not help."""
 
