@@ -82,8 +82,8 @@ def save_files(
     for _ in range(_TRIES):
         try:
             captures.save(member.ordinal, CAPTURE_FILE, CAPTURE_FORMAT, produce)
-        except (RunFailed, Unproven) as error:
-            if WRITTEN_MEANWHILE not in error.message:
+        except RunFailed as error:
+            if error.program_status != WRITTEN_MEANWHILE:
                 raise
         else:
             return

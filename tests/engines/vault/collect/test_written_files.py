@@ -37,7 +37,7 @@ class Writing(World):
             server.files = BLANK | {self.path: bolt(self.buckets or EMPTY_STORE, write=len(self.calls))}
             if self.spoiled:
                 self.spoiled -= 1
-                return Result(b"torn", WRITTEN_MEANWHILE.encode(), 75)
+                return Result(b"torn", b"", WRITTEN_MEANWHILE)
         return super()._blocks(server, words, _stdin)
 
 
@@ -82,4 +82,5 @@ def test_the_script_notices_a_write_during_its_read(tmp_path: Path, is_written: 
         rest, complaint = process.communicate()
 
     assert first_byte + rest == content[BLOCK:]
-    assert (process.returncode, WRITTEN_MEANWHILE.encode() in complaint) == (75 * is_written, is_written)
+    assert process.returncode == (WRITTEN_MEANWHILE if is_written else 0)
+    assert (b"the server wrote to its files" in complaint) == is_written

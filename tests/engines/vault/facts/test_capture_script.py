@@ -56,4 +56,4 @@ def test_a_slow_copy_counts_although_the_server_keeps_asking_to_join(data: Path)
 def test_any_other_write_spoils_the_copy(data: Path, file: str, joining: str) -> None:
     done = capture_during_write(data, file, joining)
 
-    assert (done.returncode, WRITTEN_MEANWHILE.encode() in done.stderr) == (75, True)
+    assert (done.returncode, b"the server wrote to its files" in done.stderr) == (WRITTEN_MEANWHILE, True)

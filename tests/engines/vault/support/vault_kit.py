@@ -302,10 +302,10 @@ class World:
     def _capture(self, server: Server, words: list[str], _stdin: bytes) -> Result:
         asks_to_join = server.running and self.files(server).get("vault.db") == BLANK["vault.db"]
         if asks_to_join and not server.hangs and not words[1]:
-            return Result(b"part", shell.WRITTEN_MEANWHILE.encode(), 75)
+            return Result(b"part", b"", shell.WRITTEN_MEANWHILE)
         if server.writes:
             server.writes -= 1
-            return Result(b"part", shell.WRITTEN_MEANWHILE.encode(), 75)
+            return Result(b"part", b"", shell.WRITTEN_MEANWHILE)
         if None in self.files(server).values():
             return Result(b"", b"tar: Permission denied", 2)
         return Result(f"vault.db of {server.name}".encode() + bytes(1024))

@@ -186,7 +186,7 @@ def _read_raft_log(files: Mapping[str, Blocks], source: str) -> Reading[RaftLog]
 def _read_blocks(context: EngineContext, pod: PodRef, path: str, first: int, count: int) -> bytes:
     """Read `count` blocks of a file in the pod, beginning with block number `first`."""
     answer = capture(short(context), pod, script(BLOCKS, path, str(first), str(count)))
-    if WRITTEN_MEANWHILE in answer.stderr:
+    if answer.exit_status == WRITTEN_MEANWHILE:
         raise _WrittenMeanwhileError
     if answer.exit_status != 0:
         raise RunFailed(f"{path} on {pod.name}: {' '.join(answer.stderr.split())}", code="vault.files")

@@ -188,12 +188,13 @@ w operator raft snapshot restore $1 /dev/stdin
 """
 )
 
-WRITTEN_MEANWHILE = "the server wrote to its files during the capture"
+#: the exit status of a script if the server wrote to the files that it was reading
+WRITTEN_MEANWHILE = 75
 # Every write changes the beginning of its file, so an unchanged mark proves that nothing was written.
 _MARK = r"""
 mark() { if [ -f "$1" ]; then head -c 131072 "$1" | cksum; fi; }
-written() { echo 'WRITTEN_MEANWHILE' >&2; exit 75; }
-""".replace("WRITTEN_MEANWHILE", WRITTEN_MEANWHILE)
+written() { echo 'the server wrote to its files during the capture' >&2; exit 75; }
+"""
 
 #: $1 the data folder of an idle server. Writes all of it as a tar, for damaged files may have any name.
 #: Some tars refuse to write an empty archive, which is two blocks of zeros.
