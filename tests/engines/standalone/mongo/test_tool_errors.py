@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from hasteward import Algorithm, HostRef, RunFailed
+from hasteward import Algorithm, HostRef, ProgramMissing, RunFailed
+from hasteward.testing import ToyWorld
 from hasteward_sql.address import Address
+from hasteward_standalone.mongo.collect.archive import Prelude
 from hasteward_standalone.mongo.collect.client import Client
 from hasteward_standalone.mongo.collect.lock import _HOLD
+from hasteward_standalone.mongo.collect.privileges import MongoPrivileges
+from hasteward_via.processes import HostProcesses
 
 LOG = "10:00\tpreparing\n10:01\tFailed: not authorized on shop\n10:01\t0 documents restored"
 
@@ -39,6 +45,28 @@ def test_a_killed_tool_keeps_its_log_and_points_to_memory() -> None:
 
     assert error.message.endswith(LOG)
     assert "lack of memory" in error.hint
+
+
+def test_a_tool_is_missing_only_if_the_shell_does_not_find_it(tmp_path: Path) -> None:
+    context = replace(ToyWorld().context(), host=HostProcesses(os.environ, tmp_path / "locks"), shells=None)
+    client = Client(HostRef(), Algorithm.SHA256, Address())
+
+    client.raise_if_missing(context, "sh", explained(127, "error while loading shared libraries"))
+    client.raise_if_missing(context, "mongonone", explained(1, LOG))
+    with pytest.raises(ProgramMissing, match="there is no mongonone in "):
+        client.raise_if_missing(context, "mongonone", explained(127, ""))
+
+
+def test_a_probe_of_privileges_names_the_tool_that_is_missing(tmp_path: Path) -> None:
+    context = replace(ToyWorld().context(), host=HostProcesses(os.environ, tmp_path / "locks"), shells=None)
+    without_tools = HostRef(("env", "PATH=/usr/bin:/bin"))
+    client = Client(without_tools, Algorithm.SHA256, Address())
+    privileges = MongoPrivileges(context, client, Prelude({"server_version": "8.0.0"}, ()))
+
+    with pytest.raises(ProgramMissing, match="there is no mongorestore in "):
+        _ = privileges.sharded
+    with pytest.raises(ProgramMissing, match="there is no mongoimport in "):
+        privileges._may_insert("shop")
 
 
 @pytest.mark.parametrize("shell", [("dash",), ("bash",), ("busybox", "sh")], ids=" ".join)

@@ -334,7 +334,16 @@ class Client:
 
     def can_export(self, context: EngineContext) -> bool:
         """Return whether mongoexport is installed. Some hosts have only the tools to dump and restore."""
-        return capture(context, self.place, self._shell_command("command -v mongoexport")).exit_status == 0
+        return self._has_tool(context, "mongoexport")
+
+    def _has_tool(self, context: EngineContext, program: str) -> bool:
+        return capture(context, self.place, self._shell_command(f"command -v {program}")).exit_status == 0
+
+    def raise_if_missing(self, context: EngineContext, program: str, error: RunFailed) -> None:
+        """Raise ProgramMissing if `program` has failed with `error` because it is not installed."""
+        # A program that lacks a shared library has the same exit status.
+        if error.program_status == _NOT_FOUND and not self._has_tool(context, program):
+            raise missing_tool_error(program, self.place) from error
 
     def export(self, context: EngineContext, name: CollectionName, *options: str) -> list[dict[str, Any]]:
         """Return the few documents that these options select. Only mongoexport can sort."""
@@ -491,7 +500,8 @@ class Client:
             hint += ", and --auth-database NAME the database of that user"
         if self.address.tls and not self.address.cert and _CLOSED.search(message):
             hint += "; a server with a CA may demand a certificate of each client: --db-cert FILE"
-        return RunFailed(message, hint=hint, code=error.code)
+        explained = RunFailed(message, hint=hint, code=error.code)
+        return explained.of_program(error.program_task, error.program_status, error.program_stderr)
 
 
 def _hint_for(error: RunFailed) -> str:

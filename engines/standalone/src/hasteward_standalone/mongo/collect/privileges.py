@@ -21,7 +21,7 @@ from hasteward import (
     Selection,
 )
 from hasteward_standalone.mongo.collect.archive import Prelude
-from hasteward_standalone.mongo.collect.client import BYPASS, Client, missing_tool_error, oplog_archive
+from hasteward_standalone.mongo.collect.client import BYPASS, Client, oplog_archive
 from hasteward_standalone.mongo.collect.journal import JOURNAL, databases_of, journal_in
 
 _WHOLE = Selection()
@@ -107,9 +107,10 @@ class MongoPrivileges:
         """
         archive = oplog_archive(self.server, [{"op": "x", "ns": str(JOURNAL), "o": {"_id": 0}}])
         return self._error_of(
+            "mongorestore",
             lambda: self._client.load(
                 self._context, archive, "--oplogReplay", _SHORT_TIMEOUT, what="applyOps"
-            )
+            ),
         )
 
     def _may_insert(self, database: str, *options: str) -> bool:
@@ -121,18 +122,18 @@ class MongoPrivileges:
         if key not in self._tried:
             name = journal_in(database)
             message = self._error_of(
-                lambda: self._client.import_json(self._context, name, [{"_id": []}], _UNREPLICATED, *options)
+                "mongoimport",
+                lambda: self._client.import_json(self._context, name, [{"_id": []}], _UNREPLICATED, *options),
             )
             self._tried[key] = not _DENIED.search(message)
         return self._tried[key]
 
-    def _error_of(self, write: Callable[[], None]) -> str:
-        """Run a probe and return its error message, or "". Raise DependencyError if a tool is missing."""
+    def _error_of(self, program: str, write: Callable[[], None]) -> str:
+        """Run a probe and return its error message, or "". Raise DependencyError if `program` is missing."""
         try:
             write()
         except RunFailed as error:
-            if missing := re.search(r"(\w+) is not installed", error.message):
-                raise missing_tool_error(missing[1], self._client.place) from error
+            self._client.raise_if_missing(self._context, program, error)
             return error.message
         return ""
 
