@@ -13,6 +13,7 @@ from __future__ import annotations
 import contextlib
 import json
 import math
+import socket
 import threading
 import time
 from collections.abc import Iterator, Sequence
@@ -22,7 +23,7 @@ from hasteward.ports.kubernetes import Channel, ExitStatus, Output, PodRef, Stre
 from hasteward_kubernetes.api.client import ClientConfiguration
 from hasteward_kubernetes.api.frames import Data, Decoder, Opcode, PingFrame, ProtocolError, encode
 from hasteward_kubernetes.api.handshake import connect
-from hasteward_kubernetes.api.wire import Socket, Wire
+from hasteward_kubernetes.api.wire import Wire
 
 _STDIN = 0
 _STATUS = 3
@@ -337,7 +338,7 @@ def open_exec(
 ) -> Iterator[PodExec]:
     """Start `argv` in the pod and yield its stream. Leaving the context closes the connection."""
 
-    def connect_with(header: str) -> Socket:
+    def connect_with(header: str) -> socket.socket:
         return connect(configuration, pod, argv, authorization=header, stdin=stdin, timeout=connect_seconds)
 
     wire = Wire(configuration.credentials.authorized(connect_with))

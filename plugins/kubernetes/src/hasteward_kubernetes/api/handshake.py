@@ -26,8 +26,7 @@ from hasteward_kubernetes.api.api_errors import (
     unreachable,
 )
 from hasteward_kubernetes.api.client import ClientConfiguration
-from hasteward_kubernetes.api.tls import TlsContext, TlsSocket, client_context
-from hasteward_kubernetes.api.wire import Socket
+from hasteward_kubernetes.api.tls import client_context
 
 PROTOCOL = "v5.channel.k8s.io"
 _EXEC = Resource("", "v1", "pods/exec")
@@ -56,7 +55,7 @@ def connect(
     authorization: str,
     stdin: bool,
     timeout: float,
-) -> Socket:
+) -> socket.socket:
     """Start `argv` in the pod, and return the socket after the WebSocket handshake.
 
     A throttled request is repeated. Raises the Api* errors and DependencyError.
@@ -109,7 +108,7 @@ def _handshake(
     *,
     authorization: str,
     timeout: float,
-) -> Socket:
+) -> socket.socket:
     """Make one attempt at the WebSocket upgrade, directly or through a proxy, and return the socket.
 
     A server that does not agree to protocol v5 is refused, because it cannot close stdin alone.
@@ -123,11 +122,11 @@ def _handshake(
         headers.append(f"Authorization: {authorization}")
     headers += [f"{name}: {value}" for name, value in configuration.impersonation]
     options: dict[str, Any] = {"header": headers, "suppress_origin": True, "redirect_limit": 0}
-    raw: Socket | None = None
+    raw: socket.socket | None = None
     try:
         if proxy := _proxy_options(configuration):
             name = configuration.tls_server_name or urlsplit(host).hostname
-            tls = {"context": TlsContext(client_context(configuration)), "server_hostname": name}
+            tls = {"context": client_context(configuration), "server_hostname": name}
             options |= proxy | {"sslopt": tls, "sockopt": tcp_keepalive_socket_options()}
         else:
             raw = options["socket"] = _connect_directly(configuration, host, timeout)
@@ -139,7 +138,7 @@ def _handshake(
             raw.close()
         raise unreachable(request, host, error) from error
     agreed = (connection.handshake_response.headers or {}).get("sec-websocket-protocol")
-    sock: Socket = connection.sock
+    sock: socket.socket = connection.sock
     if agreed != PROTOCOL:
         sock.close()
         raise _old_server_error(f"it answered {agreed or 'with no protocol at all'}")
@@ -173,7 +172,7 @@ def _upgrade_error(request: ApiRequest, error: Any) -> HastewardError:
     return failure
 
 
-def _connect_directly(configuration: ClientConfiguration, host: str, timeout: float) -> Socket:
+def _connect_directly(configuration: ClientConfiguration, host: str, timeout: float) -> socket.socket:
     """Open a TCP or TLS connection to the API server, without a proxy.
 
     If websocket-client opened it, it would pick a proxy from the environment by itself.
@@ -188,7 +187,7 @@ def _connect_directly(configuration: ClientConfiguration, host: str, timeout: fl
         if not secure:
             return raw
         name = configuration.tls_server_name or parts.hostname
-        return TlsSocket(raw, client_context(configuration), name)
+        return client_context(configuration).wrap_socket(raw, server_hostname=name)
     except BaseException:
         raw.close()
         raise

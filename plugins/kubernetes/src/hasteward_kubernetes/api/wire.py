@@ -5,23 +5,23 @@ from __future__ import annotations
 import math
 import select
 import socket
+import ssl
 
 from hasteward.ports.kubernetes import StreamBroken
-from hasteward_kubernetes.api.tls import TlsSocket
-
-Socket = socket.socket | TlsSocket
 
 
 class Wire:
     """Reads and writes without blocking, and waits until the socket is ready."""
 
-    def __init__(self, sock: Socket) -> None:
+    def __init__(self, sock: socket.socket) -> None:
         sock.setblocking(False)  # noqa: FBT003 - the standard library's own signature
         self._sock = sock
         self._poll = select.poll()
         self._poll.register(sock, select.POLLIN)
         #: the error to raise after the data before it was read
         self._read_error: StreamBroken | None = None
+        #: TLS has to send something before it can read on
+        self._read_needs_write = False
 
     def read_into(self, space: memoryview) -> int | None:
         """Read what is available into `space`. Return the number of bytes, or None if there is nothing yet.
@@ -34,13 +34,17 @@ class Wire:
         total = 0
         size = len(space)
         receive = self._sock.recv_into
+        self._read_needs_write = False
         try:
             while total < size:
                 count = receive(space[total:], size - total)
                 if not count:
                     break
                 total += count
-        except BlockingIOError:
+        except BlockingIOError, ssl.SSLWantReadError:
+            return total or None
+        except ssl.SSLWantWriteError:
+            self._read_needs_write = True
             return total or None
         except OSError as error:
             self._read_error = _connection_lost(error)
@@ -49,14 +53,17 @@ class Wire:
         raise self._read_error or StreamBroken("the connection ended without a close frame")
 
     def write(self, data: memoryview) -> int:
-        """Write as much as possible; 0 if nothing can be written now. Raises StreamBroken."""
+        """Write as much as possible; 0 if nothing can be written now. Raises StreamBroken.
+
+        The next write must begin with the bytes that were left, because TLS may have sent a part of them.
+        """
         total = 0
         size = len(data)
         send = self._sock.send
         try:
             while total < size:
                 total += send(data[total:])
-        except BlockingIOError:
+        except BlockingIOError, ssl.SSLWantWriteError, ssl.SSLWantReadError:
             pass
         except OSError as error:
             raise _connection_lost(error) from error
@@ -64,9 +71,10 @@ class Wire:
 
     def wait(self, seconds: float, *, to_write: bool) -> None:
         """Wait until the socket is readable (or, with `to_write`, writable), or the time is over."""
-        has_unsent_bytes = isinstance(self._sock, TlsSocket) and self._sock.unsent
+        if isinstance(self._sock, ssl.SSLSocket) and self._sock.pending():
+            return  # poll does not see the rest of a record that is already decrypted
         events = select.POLLIN
-        if to_write or has_unsent_bytes:
+        if to_write or self._read_needs_write:
             events |= select.POLLOUT
         self._poll.modify(self._sock, events)
         self._poll.poll(max(0, math.ceil(seconds * 1000)))
