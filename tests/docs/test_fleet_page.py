@@ -12,6 +12,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
+from metric_samples import parse_samples
 from pages import run_in_shell, steps, unprinted_lines
 from real_restic import cheap_repository, environment, program, scratch  # noqa: F401  fixtures
 from stores import needs, rest_server
@@ -104,9 +105,12 @@ def test_the_page_runs_and_no_secret_is_left_or_shown(
 
     assert statuses == [*(one.status for one in found), 0, 0, 0], "".join(said)
     assert list(unprinted_lines(found, said[: len(found)])) == [], "".join(said)
-    states = re.findall(
-        r'_state\{.*?(?:cluster="(\w+)".*)?repository="(\w+)",state="(.*)"', (home / "fleet.prom").read_text()
-    )
+    metrics = (home / "fleet.prom").read_text()
+    states = [
+        (labels.get("cluster", ""), labels["repository"], labels["state"])
+        for name, labels, _ in parse_samples(metrics)
+        if name.endswith("_state")
+    ]
     assert sorted(states) == [
         ("", "archive", "ready"),
         ("", "db1", "ready"),
@@ -118,6 +122,6 @@ def test_the_page_runs_and_no_secret_is_left_or_shown(
         ("wiki", "archive", "unknown"),
         ("wiki", "db1", "on-time"),
     ]
-    assert (home / "fleet.prom").read_text().count("\nhasteward_fleet_last_verified_timestamp") == 2
+    assert len(parse_samples(metrics, "hasteward_fleet_last_verified_timestamp")) == 2
     left = b"".join(one.read_bytes() for one in home.rglob("*") if one.is_file())
     assert [one for one in (PASSWORD, LOGIN["RESTIC_REST_PASSWORD"]) if one.encode() in left] == []

@@ -16,6 +16,7 @@ from typing import Any
 import requests
 from fast_operator import FastOperator
 from local_servers import free_port
+from metric_samples import parse_samples
 from receivers import Mailbox
 
 from hasteward.app.execution import Execution
@@ -58,7 +59,8 @@ def mailed(mailbox: Mailbox, reasons: Iterable[Any]) -> set[str]:
 
 
 def measured(metrics: str) -> set[str]:
-    return set(re.findall(r'^hasteward_needs_attention\{.*code="(.*?)".*\} 1', metrics, re.MULTILINE))
+    samples = parse_samples(metrics, "hasteward_needs_attention")
+    return {sample.labels["code"] for sample in samples if sample.value == 1}
 
 
 def on_host(host: Host) -> Said:

@@ -13,6 +13,7 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from metric_samples import parse_samples
 from toy_cli import Entry
 
 from hasteward import (
@@ -89,7 +90,9 @@ def test_it_has_a_schema_and_metrics(weighing: Any, store: tuple[str, ...]) -> N
     schema = json.loads(weighing("schema", "get", "weights").out)
 
     assert set(schema["$defs"]["Data"]["properties"]) == {"snapshotCount", "size"}
-    assert "\nhasteward_weight_bytes{} " in weighing("get", "weights", *store, "--output", "prometheus").out
+    size = weighing("get", "weights", *store, "--output", "json").data["size"]
+    metrics = weighing("get", "weights", *store, "--output", "prometheus").out
+    assert parse_samples(metrics) == [("hasteward_weight_bytes", {}, size)]
     assert weighing("schema", "weights").code == 3
 
 

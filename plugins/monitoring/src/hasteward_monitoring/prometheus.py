@@ -1,18 +1,15 @@
 """Format answers as metrics for the textfile collector of node_exporter.
 
 No two commands have the same metric, so their files can be in the same directory.
-
-prometheus-client would change the text: it sorts the labels, and writes ``1.0`` and ``1.7994276e+09`` for
-whole numbers. Importing it also takes 40 ms.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
+from types import SimpleNamespace
 from typing import Protocol
 
 Samples = Iterable[tuple[Mapping[str, str], float]]
-_ESCAPED = str.maketrans({"\\": "\\\\", '"': '\\"', "\n": "\\n"})
 
 
 class _OfCluster(Protocol):
@@ -28,11 +25,17 @@ class _OfCluster(Protocol):
 
 def gauge(name: str, meaning: str, samples: Samples) -> Iterator[str]:
     """Yield the lines of the Prometheus gauge ``hasteward_NAME``. Each sample is its labels and a value."""
-    yield f"# HELP hasteward_{name} {meaning}"
-    yield f"# TYPE hasteward_{name} gauge"
+    from prometheus_client import generate_latest
+    from prometheus_client.core import GaugeMetricFamily, Sample
+
+    family = GaugeMetricFamily(f"hasteward_{name}", meaning)
     for labels, value in samples:
-        shown = ",".join(f'{key}="{text.translate(_ESCAPED)}"' for key, text in labels.items())
-        yield f"hasteward_{name}{{{shown}}} {value:.17g}"
+        # Prometheus accepts only UTF-8, and a path may have other bytes.
+        valid = {key: text.encode(errors="backslashreplace").decode() for key, text in labels.items()}
+        family.samples.append(Sample(family.name, valid, value))
+    collector = SimpleNamespace(collect=lambda: [family])
+    # not splitlines, which also splits at characters that a label may contain
+    yield from generate_latest(collector).decode().removesuffix("\n").split("\n")
 
 
 def cluster_labels(item: _OfCluster, location: str) -> dict[str, str]:

@@ -8,6 +8,7 @@ from datetime import timedelta
 from typing import Any
 
 import pytest
+from metric_samples import parse_samples
 
 from hasteward.domain.snapshots import damage
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotTags
@@ -43,8 +44,9 @@ def test_every_list_knows_the_damage(cli: Any, two: list[str]) -> None:
     assert listed[-1].startswith("  next: hasteward check")
     older = cli.repository.listed[1].time.timestamp()
     metrics = cli("get", "backups", *STORE, "--output", "prometheus").out
-    assert f'repository="fake"}} {older:.0f}\n' in metrics
-    assert 'hasteward_repository_damage_known{repository="fake"} 1\n' in metrics
+    values = {sample.name: (sample.labels["repository"], sample.value) for sample in parse_samples(metrics)}
+    assert values["hasteward_backup_last_success_timestamp"] == ("fake", older)
+    assert ("hasteward_repository_damage_known", {"repository": "fake"}, 1) in parse_samples(metrics)
     assert "1 backup cannot be restored" in cli("get", "repositories", *STORE).out
     assert " damaged " in cli("prune", *STORE, "--dry-run").out
 

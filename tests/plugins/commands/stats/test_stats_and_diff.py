@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import json
-import re
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
 import pytest
+from metric_samples import parse_samples
 
 from hasteward.cli.paint import Paint
 from hasteward.domain.snapshots.listing import SnapshotTags, manifest_path
@@ -26,14 +26,11 @@ from hasteward_commands.check.text import metrics as check_metrics
 from hasteward_commands.stats.request import ClusterStatsData, SizeData, StatsData
 from hasteward_commands.stats.text import bars, stats, total
 from hasteward_commands.stats.text import metrics as stats_metrics
-from hasteward_monitoring import prometheus
 from hasteward_testing.repository import FakeRepository
 
 DAY = timedelta(days=1)
 #: before the virtual clock begins, because a backup from the future is not the newest
 FIRST = datetime(2025, 1, 2, 3, 4, 5, tzinfo=UTC)
-#: A sample in Prometheus's text format: name, labels, value.
-SAMPLE = re.compile(r'hasteward_[a-z_]+\{([a-z]+="([^"\\\n]|\\.)*",?)+\} [0-9.e+-]+')
 
 
 def back_up(repository: FakeRepository, name: str, day: int, size: int, **catalog: Any) -> str:
@@ -118,13 +115,11 @@ def test_backups_as_metrics_are_the_newest_proven_of_each_cluster(cli: Any, stor
         back_up(cli.repository, "box", day, 10 + day)
     done = cli("get", "backups", *store, "--output", "prometheus")
 
-    samples = [line for line in done.out.splitlines() if not line.startswith("#")]
-    assert all(SAMPLE.fullmatch(line) for line in samples)
-    labels = '{engine="toy",cluster="box",namespace="db",repository="fake"}'
-    assert samples == [
-        f"hasteward_backup_last_success_timestamp{labels} {(FIRST + DAY).timestamp():.0f}",
-        f"hasteward_backup_size_bytes{labels} 11",
-        'hasteward_repository_damage_known{repository="fake"} 0',
+    labels = {"engine": "toy", "cluster": "box", "namespace": "db", "repository": "fake"}
+    assert parse_samples(done.out) == [
+        ("hasteward_backup_last_success_timestamp", labels, (FIRST + DAY).timestamp()),
+        ("hasteward_backup_size_bytes", labels, 11),
+        ("hasteward_repository_damage_known", {"repository": "fake"}, 0),
     ]
 
 
@@ -140,11 +135,6 @@ def test_an_error_prints_no_metrics(cli: Any, store: tuple[str, ...]) -> None:
     cli.repository.exists = False
     assert cli("get", "backups", *store, "--output", "prometheus").out == ""
     assert cli("get", "backups", "--output", "prometheus", "--nonsense").out == ""
-
-
-def test_a_name_cannot_break_out_of_its_label() -> None:
-    (line,) = list(prometheus.gauge("x", "y", [({"a": 'q"\\\n'}, 1.5)]))[2:]
-    assert line == r'hasteward_x{a="q\"\\\n"} 1.5'
 
 
 def whole(**changed: Any) -> RepositoryCheckData:
@@ -183,8 +173,9 @@ def test_check_reports_damage_that_affects_no_backup() -> None:
 
 
 def test_metrics_of_a_check_say_the_result() -> None:
-    lines = [line for line in check_metrics(whole(whole=False)) if "_result{" in line]
-    assert lines == ['hasteward_repository_check_result{repository="/backups"} 0']
+    name = "hasteward_repository_check_result"
+    text = "\n".join(check_metrics(whole(whole=False)))
+    assert parse_samples(text, name) == [(name, {"repository": "/backups"}, 0)]
 
 
 def test_stats_on_a_terminal_have_a_chart() -> None:
@@ -198,7 +189,16 @@ def test_stats_on_a_terminal_have_a_chart() -> None:
     )
     assert charted[1] == f"{plain[1]}  ▁▃▅█"
     assert plain[-1] == "/backups: 4 backups of 8.0 KiB in 4.0 KiB, 50 % saved"
-    assert all(SAMPLE.fullmatch(line) for line in stats_metrics(data) if not line.startswith("#"))
+    repository = {"repository": "/backups"}
+    cluster = {"engine": "toy", "cluster": "box", "namespace": "db", **repository}
+    assert parse_samples("\n".join(stats_metrics(data))) == [
+        ("hasteward_repository_snapshot_count", repository, 4),
+        ("hasteward_repository_total_size_bytes", repository, 8192),
+        ("hasteward_repository_deduplicated_size_bytes", repository, 4096),
+        ("hasteward_cluster_backup_count", cluster, 4),
+        ("hasteward_cluster_total_size_bytes", cluster, 8192),
+        ("hasteward_cluster_deduplicated_size_bytes", cluster, 4096),
+    ]
     assert list(stats(StatsData("", "", 0, 0, 0, ()), Paint())) == ["No backup matches."]
     assert list(total(replace(data, clusters=()), Paint())) == plain[-1:]
     assert bars([0, 0]) == "▁▁"

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from metric_samples import parse_samples
 from toy_cli import Cli, Entry
 
 from hasteward import Gap, InvalidInput, RunFailed
@@ -81,7 +82,10 @@ def test_a_backup_is_late_an_hour_after_its_time(server: Server) -> None:
 
     server.time.sleep(HOUR)
     assert server.status() == (20, ["backup.late"])
-    assert 'about="backup",code="backup.late"} 1' in server("get", "status", "-o", "prometheus").out
+    cluster = {"engine": "toy", "namespace": "db", "cluster": "box", "repository": "near"}
+    assert parse_samples(server("get", "status", "-o", "prometheus").out) == [
+        ("hasteward_needs_attention", cluster | {"about": "backup", "code": "backup.late"}, 1)
+    ]
     assert server.status("-n", "other") == (0, [])
 
     server.follow_advice()

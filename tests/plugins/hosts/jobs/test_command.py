@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from metric_samples import parse_samples
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import RunFailed
@@ -192,9 +193,9 @@ def test_with_all_clusters_a_job_uses_all_of_the_repository(machine: Machine) ->
 def test_each_job_is_a_metric(machine: Machine) -> None:
     done = machine("nightly", "--output", "prometheus")
 
-    labels = '{job="nightly",command="backup",cluster="box",repository="near"}'
-    assert f"hasteward_job_exit_code{labels} 0" in done.out.splitlines()
-    assert done.out.count("hasteward_job_duration_seconds{") == 2
+    labels = {"job": "nightly", "command": "backup", "cluster": "box", "repository": "near"}
+    assert ("hasteward_job_exit_code", labels, 0) in parse_samples(done.out)
+    assert len(parse_samples(done.out, "hasteward_job_duration_seconds")) == 2
 
 
 def test_a_flat_file_with_a_job_is_enough(machine: Machine) -> None:
