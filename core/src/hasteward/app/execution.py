@@ -547,7 +547,6 @@ class Execution:
             key=dumps((info.verb, *cluster)),
             cluster=cluster,
             name=info.cluster,
-            advice=self.recorder.advice,
             again=Suggestion("get runs", arguments=[info.id]),
         )
         nested_parts = None if finished.data is None else self.parts_within(finished.data)

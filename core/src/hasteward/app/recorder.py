@@ -81,10 +81,6 @@ class Recorder:
         """Return the text with all known secrets hidden."""
         return self._hidden(text)
 
-    def advice(self, hint: str) -> list[str]:
-        """Format the hint of an error as lines for people."""
-        return [f"hint: {line}" for line in hint.splitlines()]
-
     def detail(self, text: str) -> None:
         """Show a detail to users who want to know more. It is not part of the report."""
 

@@ -11,11 +11,10 @@ from hasteward.app.observing.assignment import Assignment
 from hasteward.app.output.results import Envelope
 from hasteward.app.state import StateFile
 from hasteward.cli.render.console import Suggest
-from hasteward.cli.render.hints import labelled_lines
+from hasteward.cli.render.hints import completed_lines
 from hasteward.cli.shared import SELECTION
 from hasteward.config.resolve import Origin, Settings
 from hasteward.domain.errors import DependencyError
-from hasteward.domain.suggestion import with_commands
 from hasteward.domain.text import without_passwords
 
 #: the settings that choose a part of a cluster, besides options of its engine
@@ -29,16 +28,11 @@ def sends_messages(settings: Settings) -> bool:
 
 def describe_work(work: Assignment, settings: Settings, suggest: Suggest) -> Assignment:
     """Return `work` with the names, repository and selection from `settings`, for notifications."""
-
-    def advice(hint: str) -> list[str]:
-        """Format a hint as ``hint:`` and ``next:`` lines, with commands that can be pasted."""
-        return [with_commands(line, suggest) for line in labelled_lines(hint)]
-
     location = without_passwords(settings.text("backups_path")) if "backups_path" in settings else ""
     return replace(
         work,
         name=_table_name(settings, "cluster") or work.name,
-        advice=advice,
+        advice=partial(completed_lines, complete=suggest),
         completed=suggest,
         for_repository=partial(suggest, about_repository=True),
         repository=_table_name(settings, "backups_path") or location,

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from hasteward.cli.flags import flags
 from hasteward.cli.inherited_flags import inherited_flags
-from hasteward.cli.render.hints import hint_lines
+from hasteward.cli.render.hints import completed_lines
 from hasteward.cli.render.plain_hints import read_command
 from hasteward.cli.short_commands import (
     naming_listed_table,
@@ -19,12 +19,10 @@ from hasteward.cli.short_commands import (
 )
 from hasteward.config.resolve import Settings
 from hasteward.domain.suggestion import (
-    CommandHint,
     ShellCommand,
     Suggestion,
     Syntax,
     WholeSuggestion,
-    with_commands,
 )
 
 if TYPE_CHECKING:
@@ -80,11 +78,7 @@ def pasteable(settings: Settings, hint: str) -> list[str]:
 
     Each command gets a line of its own, with the flags that lead to the same cluster as `settings`.
     """
-
-    def complete(command: CommandHint) -> str:
-        return complete_command(settings, command)
-
-    return [with_commands(text, complete) for _label, text in hint_lines(hint)]
+    return completed_lines(hint, lambda command: complete_command(settings, command))
 
 
 def _with_kubernetes_flags(settings: Settings, command: ShellCommand) -> ShellCommand:

@@ -12,7 +12,7 @@ from hasteward.app.observing.assignment import Assignment
 from hasteward.app.output.results import Envelope
 from hasteward.domain.run import RunPart
 from hasteward.domain.snapshots.gaps import MORE_GAPS, UNCOMPARED, BackupGap
-from hasteward.domain.suggestion import Advised, Suggestion, commands_in, suggestions_in
+from hasteward.domain.suggestion import Advised, CommandHint, Suggestion, suggestions_in
 from hasteward.ports.optional import provides
 from hasteward_monitoring.notifications import notice_part, reason_part, titled, with_completed_commands
 
@@ -144,13 +144,13 @@ def _failure(work: Assignment, answer: Envelope) -> FailedRun:
         code = answer.errors[0].code
         cause = "; ".join(error.message for error in answer.errors)
         lines = work.advice(answer.errors[0].hint)
-    commands = [line for line in lines if line.startswith("next: ")]
+    commands = [line for line in lines if isinstance(line, CommandHint)]
     if len(commands) > 1:
         lines = lines[: lines.index(commands[0])]  # the rest explains the other commands
-    hint = "\n".join(line.removeprefix("hint: ") for line in lines if line not in commands)
+    hint = "\n".join(line for line in lines if not isinstance(line, CommandHint))
     # A message shows the command last, so a hint that followed it with "then" has to be reworded.
     hint = re.sub(r"(?m)^then ", "after the command below, ", hint)
-    command = commands_in(commands[0])[0] if commands else work.again
+    command = commands[0] if commands else work.again
     return FailedRun(
         answer.command, work.repository, code, cause, command, answer.timestamp, work.succeeded, hint
     )

@@ -12,20 +12,21 @@ class Assignment:
     """The work that a command or a job was to do. `key` is the same in every run of this work.
 
     `name` and `repository` are display names; `cluster`, `location` and `selection` identify the data.
-    `advice` formats a hint as lines, with commands that address this data. `again` is the command to suggest
-    after an error whose hint has no command. `succeeded` is the time of the last success.
+    `again` is the command to suggest after an error whose hint has no command. `succeeded` is the time of the
+    last success.
     """
 
     key: str
     cluster: tuple[str, str, str]
     name: str
-    advice: Callable[[str], list[str]]
     again: str
     repository: str = ""
     location: str = ""
     selection: str = ""
     succeeded: datetime | None = None
     is_job: bool = False
+    #: splits a hint into lines; a command that can be pasted becomes a line of its own, a `CommandHint`
+    advice: Callable[[str], list[str]] = str.splitlines
     #: completes a suggested command with the flags that address this data
     completed: Callable[[str], str] = lambda command: command
     #: completes a command that is about the whole repository

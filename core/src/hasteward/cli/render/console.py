@@ -18,7 +18,7 @@ from typing import Protocol, TextIO
 from hasteward.adapters.secrets import Secrets
 from hasteward.app.output.document import dumps
 from hasteward.cli.paint import Paint
-from hasteward.cli.render.hints import labelled_lines
+from hasteward.cli.render.hints import indented_hint
 from hasteward.cli.render.plain_hints import read_command
 from hasteward.cli.render.units import COMMAND_LABEL, Verbatim, readable, wrapped
 from hasteward.cli.render.write_errors import converting_write_errors
@@ -211,11 +211,7 @@ class Console:
             self._log_entry("error", message=message, **hint_field)
             return
         first = f"{self.paint_notes.bad('error:')} {one_line(message)}"
-        self.note([first, *(Hint("  ", line) for line in self.advice(hint))])
-
-    def advice(self, hint: str) -> list[str]:
-        """Format a hint as labelled lines, with commands that can be pasted."""
-        return [with_commands(line, self.suggest) for line in labelled_lines(hint)]
+        self.note([first, *(with_commands(line, self.suggest) for line in indented_hint(hint))])
 
     def ask(self, question: str) -> str:
         """Ask on standard error, and return the line that was typed."""

@@ -149,10 +149,6 @@ class EventPrinter(Recorder):
         """Return the text without secrets, for a file."""
         return self._console.clean(text)
 
-    def advice(self, hint: str) -> list[str]:
-        """Format a hint as labelled lines, with commands that can be pasted."""
-        return self._console.advice(hint)
-
     def close(self) -> None:
         """Stop the heartbeat and remove the progress line, before the answer or an error is printed."""
         self._closed.set()

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable, Iterable
 
 from hasteward.cli.render.plain_hints import is_command, read_line
-from hasteward.domain.suggestion import CommandHint, Hint, commands_in
+from hasteward.domain.suggestion import CommandHint, Hint, commands_in, with_commands
 
 #: the punctuation that joins an explanation to the command before it, and to the one after it
 _LEADING_JOINT = re.compile(r"^[,;.]? *(?:then(?:: *| *$))?")
@@ -24,6 +25,11 @@ def hint_lines(text: str) -> list[tuple[str, str]]:
     return pairs
 
 
+def completed_lines(hint: str, complete: Callable[[CommandHint], str]) -> list[str]:
+    """Split a hint into lines without labels, and apply `complete` to each command."""
+    return [with_commands(text, complete) for _label, text in hint_lines(hint)]
+
+
 def labelled_lines(hint: str) -> list[str]:
     """Format a hint as lines that begin with ``hint:`` or ``next:``."""
     return [Hint(f"{label}: ", text) for label, text in hint_lines(hint)]
@@ -32,6 +38,11 @@ def labelled_lines(hint: str) -> list[str]:
 def indented_hint(hint: str) -> list[str]:
     """Format a hint as labelled, indented lines, to stand below a finding."""
     return [Hint("  ", line) for line in labelled_lines(hint)]
+
+
+def with_label(label: str, lines: Iterable[str]) -> list[str]:
+    """Return the lines of a command's output that have this label. A plugin's output may be plain text."""
+    return [line for line in lines if line.lstrip().startswith(f"{label}: ")]
 
 
 def _labelled(line: str) -> list[tuple[str, str]]:

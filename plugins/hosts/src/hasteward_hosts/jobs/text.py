@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from hasteward.cli.command import Text
 from hasteward.cli.paint import Paint
 from hasteward.cli.render.console import complete_line, one_line
-from hasteward.cli.render.hints import indented_hint
+from hasteward.cli.render.hints import indented_hint, with_label
 from hasteward.cli.render.units import seconds, table
 from hasteward.cli.suggestions import Suggester
 from hasteward.domain.errors import ExitCode
@@ -94,8 +94,7 @@ def explanation(
     its key in the configuration file.
     """
     lines = _answer_lines(text, complete, keys, answer, Paint())
-    has_next = any(line.lstrip().startswith("next: ") for line in lines)
-    return lines if has_next else [*lines, f"    next: {again}"]
+    return lines if with_label("next", lines) else [*lines, f"    next: {again}"]
 
 
 def _answer_lines(
@@ -108,18 +107,17 @@ def _answer_lines(
     """
     lines = _error_lines(answer, paint) if answer.data is None else text(answer.data, paint)
     indented = [Hint("  ", complete_line(line, complete)) for line in lines]
-    return indented + [f"    {line}" for line in key_hints(indented, keys)]
+    return indented + [f"    hint: {hint}" for hint in key_hints(with_label("hint", indented), keys)]
 
 
-def key_hints(lines: Iterable[str], keys: Mapping[str, str]) -> list[str]:
-    """Return a further hint for each flag that the hints in `lines` recommend.
+def key_hints(hints: Iterable[str], keys: Mapping[str, str]) -> list[str]:
+    """Return a further hint for each flag that the `hints` recommend.
 
     A job takes no flags, so the user has to know the matching key of ``[jobs.NAME]``. `keys` maps flags to
     these keys.
     """
-    hints = " ".join(line for line in lines if line.lstrip().startswith("hint: "))
-    flags = [flag for flag in dict.fromkeys(re.findall(r"--[\w-]+", hints)) if flag in keys]
-    return [f"hint: in the job's config section, {flag} is the key {keys[flag]}" for flag in flags]
+    flags = [flag for flag in dict.fromkeys(re.findall(r"--[\w-]+", " ".join(hints))) if flag in keys]
+    return [f"in the job's config section, {flag} is the key {keys[flag]}" for flag in flags]
 
 
 def _error_lines(answer: Envelope, paint: Paint) -> Iterator[str]:

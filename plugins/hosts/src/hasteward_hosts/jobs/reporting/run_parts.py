@@ -12,7 +12,7 @@ from hasteward.cli.inputs import Inputs
 from hasteward.config.tables import tables
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.domain.run import RunPart
-from hasteward.domain.suggestion import Suggestion
+from hasteward.domain.suggestion import CommandHint, Suggestion
 from hasteward_commands.uncovered_data import uncovered_data
 from hasteward_hosts.jobs.config.tables import Jobs, PlannedJob
 from hasteward_hosts.jobs.reporting.configuration import fixed_part
@@ -39,7 +39,7 @@ def job_parts(
         if done.answer and done.answer.exit_code != ExitCode.INTERRUPTED and not done.skipped:
             # a message about logs must not speak of a backup
             answer = replace(done.answer, command=view.job.task) if view.job.saves_logs else done.answer
-            job_part, *job_findings = parts_of(_assignment(planned, view, inputs), answer)
+            job_part, *job_findings = parts_of(_assignment(planned, view), answer)
             parts.append(job_part)
             findings += job_findings
     parts += findings
@@ -107,7 +107,7 @@ def remind(inputs: Inputs, file: Jobs) -> None:
         inputs.execution.plugins.collect("remind", inputs=inputs, standing=standing_keys(file), parts=parts)
 
 
-def _assignment(planned: PlannedJob, view: JobView, inputs: Inputs) -> Assignment:
+def _assignment(planned: PlannedJob, view: JobView) -> Assignment:
     """Describe a job for notifications: its subject, its last success, and the command to retry it."""
     job = view.job
     last = JobHistory(planned.key).last()
@@ -116,7 +116,6 @@ def _assignment(planned: PlannedJob, view: JobView, inputs: Inputs) -> Assignmen
         key=job.key,
         cluster=job.about,
         name=job.cluster_name if about_cluster else "",
-        advice=inputs.execution.recorder.advice,
         again=view.suggest(Suggestion("run", arguments=[job.name], failed=True)),
         succeeded=last.succeeded if last else None,
         is_job=True,
@@ -125,7 +124,8 @@ def _assignment(planned: PlannedJob, view: JobView, inputs: Inputs) -> Assignmen
 
     def advice_with_table_keys(hint: str) -> list[str]:
         lines = work.advice(hint)
-        return [*lines, *key_hints(lines, view.keys)]
+        explanations = (line for line in lines if not isinstance(line, CommandHint))
+        return [*lines, *key_hints(explanations, view.keys)]
 
     return replace(work, advice=advice_with_table_keys)
 
