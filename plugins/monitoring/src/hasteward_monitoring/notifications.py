@@ -326,12 +326,24 @@ def send(plugins: Plugins, url: str, message: Message, seconds: float) -> None:
     )
 
 
-def counts_as_sent(failure: HastewardError) -> bool:
-    """Return whether a message is settled although `send` has raised this `failure`.
+@dataclass(frozen=True, slots=True)
+class Delivery:
+    """How sending has ended. A message that is not settled goes with the next one. `failure` says why."""
 
-    That is so if some recipients have got it, because every retry would reach them again.
+    is_settled: bool
+    failure: str = ""
+
+
+def deliver(plugins: Plugins, url: str, message: Message, seconds: float) -> Delivery:
+    """Send a message, and return a failure instead of raising it, so that the other URLs still get theirs.
+
+    A message that only some recipients have got is settled, because every retry would reach them again.
     """
-    return failure.code == SENT_IN_PART
+    try:
+        send(plugins, url, message, seconds)
+    except HastewardError as error:
+        return Delivery(is_settled=error.code == SENT_IN_PART, failure=error.message)
+    return Delivery(is_settled=True)
 
 
 def titled(subject: ClusterRef | str, words: str) -> str:

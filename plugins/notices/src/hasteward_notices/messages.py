@@ -7,11 +7,11 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 
-from hasteward.domain.errors import ExitCode, InvalidInput, RunFailed
+from hasteward.domain.errors import ExitCode, RunFailed
 from hasteward.domain.run import RunInfo, RunOutcome, RunPart
 from hasteward.hookspecs import ObserverHooks, hookimpl
 from hasteward.plugins import Plugins, built_in
-from hasteward_monitoring.notifications import NO_URL, counts_as_sent, scheme, send
+from hasteward_monitoring.notifications import NO_URL, deliver, scheme
 from hasteward_notices.memory import notification_state, receipt_for
 
 #: for importing apprise on a busy machine
@@ -88,12 +88,11 @@ class Messages(ObserverHooks):
                 message = news.message(origin(), [*alarms, *anyway], footer)
                 # A receipt shows that an earlier run sent this message, but could not save its state.
                 receipt = receipt_for(news, now)
-                try:
-                    if anyway or receipt not in memory.receipts:
-                        send(self.plugins, url, message, self.seconds)
-                except (RunFailed, InvalidInput) as error:
-                    problems.append(error.message)
-                    if not counts_as_sent(error):
+                if anyway or receipt not in memory.receipts:
+                    delivery = deliver(self.plugins, url, message, self.seconds)
+                    if delivery.failure:
+                        problems.append(delivery.failure)
+                    if not delivery.is_settled:
                         continue
                 memory.news = news.sent(now)
                 memory.receipt = receipt

@@ -19,13 +19,7 @@ from hasteward.domain.run import RunPart
 from hasteward.domain.text import NotText, text_of
 from hasteward.plugins import Plugins, built_in
 from hasteward.ports.context import Clock
-from hasteward_monitoring.notifications import (
-    NotificationState,
-    checked_urls,
-    counts_as_sent,
-    require_sender,
-    send,
-)
+from hasteward_monitoring.notifications import NotificationState, checked_urls, deliver, require_sender
 from hasteward_monitoring.ping import checked_url, ping, ping_url
 from hasteward_monitoring.scheduling.attention import HEALTH, REFUSED
 from hasteward_monitoring.scheduling.tasks import Subject, Task, TaskKind
@@ -179,23 +173,19 @@ class Messenger:
         """Send one message to a URL if `parts` have changed or a reminder is due.
 
         `parts` are the current problems, recoveries and notices. `news` has what the URL's recipients already
-        know, and in `untold` what is still to be sent. A failed message stays pending, unless some recipients
-        have got it: a retry would reach them again.
+        know, and in `untold` what is still to be sent.
         """
         now = self._clock.now()
         failing = [part for part in parts if part.is_alarm]
         news = news.after(parts).reminding(failing, now)
-        news_after_sending = news.sent(now).without(
-            {part.key for part in news.untold if part.kind == "notice"}
-        )
-        try:
-            if news.untold:
-                send(self._plugins, url, news.message("hasteward operator", failing), _TIMEOUT_SECONDS)
-                news = news_after_sending
-        except HastewardError as error:
-            self._warn(error.message)
-            if counts_as_sent(error):
-                news = news_after_sending
+        if news.untold:
+            message = news.message("hasteward operator", failing)
+            delivery = deliver(self._plugins, url, message, _TIMEOUT_SECONDS)
+            if delivery.failure:
+                self._warn(delivery.failure)
+            if delivery.is_settled:
+                notices = {part.key for part in news.untold if part.kind == "notice"}
+                news = news.sent(now).without(notices)
         if news != NotificationState():
             self._news[url] = news
 
