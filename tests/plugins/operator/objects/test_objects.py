@@ -584,6 +584,19 @@ def test_a_flag_in_the_hint_of_a_recovery_is_not_offered_as_a_field(site: Site) 
     assert message == "rows are lost; hint: on the command line: add --force"
 
 
+@pytest.mark.parametrize("purpose", ["to go back", "for the data as it was before"])
+def test_another_backup_in_a_hint_is_offered_as_a_field_whatever_introduces_it(
+    site: Site, purpose: str
+) -> None:
+    restore = "hasteward restore -c box --snapshot 1a2b3c4d"
+    hint = f"{purpose}: {restore}\n{restore}"
+    site.fate = lambda *_: Fate(1, ExitCode.FAILED, "restore.failed", "it has failed", hint=hint)
+
+    message = site.done(RESTORES, "back")["message"]
+
+    assert message == f"it has failed; hint: {purpose}: a DatabaseRestore with `snapshot: 1a2b3c4d`"
+
+
 def test_an_object_that_is_deleted_while_it_recovers_replaces_nothing(site: Site) -> None:
     def delete(call: str) -> None:
         if call == "save":

@@ -325,13 +325,13 @@ def _restore_advice(line: str, outcome: Outcome) -> str:
     if not restores:
         return ""
     restore = restores[-1]
-    purpose = line.partition(f": {restore}")[0]
+    purpose, is_introduced, _ = line.partition(f": {restore}")
     snapshot = "".join(restore.values("--snapshot"))
     last_flag = "".join(flag.name for flag in restore.flags.items[-1:])
     is_recovery = restore.has("--at", "--before")
     if restore.values("--at") == [LATEST] and last_flag == "--snapshot":
         return f"{purpose}: a DatabaseRestore with `at: latest` and `snapshot: {snapshot}`"
-    is_alternative = bool(snapshot) and not is_recovery and purpose.startswith("to ")
+    is_alternative = bool(snapshot and is_introduced) and not is_recovery
     if is_alternative and last_flag == "--snapshot":
         return f"{purpose}: a DatabaseRestore with `snapshot: {snapshot}`"
     is_forced = is_alternative and last_flag == "--force"
