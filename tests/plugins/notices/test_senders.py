@@ -28,7 +28,8 @@ def test_any_error_of_a_sender_delays_only_the_message_of_its_url(cli: Any) -> N
         return True
 
     cli.entries.append(Entry("site", PLUGIN_GROUP, SimpleNamespace(send=hookimpl(send))))
-    messages = Messages(["pager://ada", "pager://bob"], (), False, 1, cli.world.plugins())
+    urls = ["pager://ada", "pager://bob"]
+    messages = Messages(urls, verbs=(), always=False, seconds=1, plugins=cli.world.plugins())
 
     with pytest.raises(RunFailed, match="the pager's program is missing"):
         messages.tell([ALARM], (), NOON)
