@@ -8,6 +8,7 @@ from hasteward.domain.repair import RepairRequest, Target
 from hasteward.domain.report import Authority, Remediation, TriageReport
 from hasteward.domain.suggestion import Flag, Hint, Suggestion
 from hasteward.pipelines.repair.decision import (
+    CAPTURED,
     GateRefusal,
     GateRule,
     RepairChoice,
@@ -56,7 +57,7 @@ def describe_choice(report: TriageReport, request: RepairRequest, target: Target
         action, flag = f"overwrite {target.member}", "-i"
     else:
         action, flag = f"repair {target.member} first ({target.remediation})", "-i"
-    lost = target.gives_up.replace("; captured first", " (captured first)").replace("; ", ", and ")
+    lost = target.gives_up.replace(f"; {CAPTURED}", f" ({CAPTURED})").replace("; ", ", and ")
     ordinal = request.instance if request.promote is None else request.promote
     command = Suggestion("repair", report.cluster.flags, Flag(flag, str(ordinal)), force=True)
     return RepairChoice(

@@ -9,6 +9,9 @@ from hasteward.domain.repair import RepairRequest, Target
 from hasteward.domain.report import Assessment, TriageReport
 from hasteward.domain.suggestion import Suggestion
 
+#: the clause of `Target.gives_up` that follows data which is saved before it is overwritten
+CAPTURED = "captured first"
+
 
 class GateRule(StrEnum):
     """The gate that refused. The values are stable; they end the error's `code`."""

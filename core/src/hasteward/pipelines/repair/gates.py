@@ -21,6 +21,7 @@ from hasteward.pipelines.repair.choices import (
     format_choices,
 )
 from hasteward.pipelines.repair.decision import (
+    CAPTURED,
     GateRefusal,
     GateRule,
     RepairDecision,
@@ -282,7 +283,7 @@ def _bootstrap_target(
         ordinal=target_ordinal(member),
         remediation=Remediation.BOOTSTRAP,
         reason=member.reason,
-        gives_up=GivenUp("; ".join(f"{describe_data(other)}; captured first" for other in others)),
+        gives_up=GivenUp("; ".join(f"{describe_data(other)}; {CAPTURED}" for other in others)),
         captures=tuple(other.member for other in others),
     )
 
@@ -341,7 +342,7 @@ def _target_despite_illegible(
     )
     if isinstance(target, GateRefusal) or not target.remediation.overwrites or (is_legible and member.blank):
         return target
-    lost = GivenUp(f"{describe_data_at_risk(report, member)}; captured first")
+    lost = GivenUp(f"{describe_data_at_risk(report, member)}; {CAPTURED}")
     return replace(target, capture=True, gives_up=lost)
 
 
@@ -444,7 +445,7 @@ def _checked_target(
     if is_discarded:
         gives_up = GivenUp(f"{describe_data(member)}; NOT captured", "--discard-branch")
     elif loses_branch:
-        gives_up = GivenUp(f"{describe_data(member)}; captured first")
+        gives_up = GivenUp(f"{describe_data(member)}; {CAPTURED}")
     return Target(
         member=member.member,
         ordinal=target_ordinal(member),

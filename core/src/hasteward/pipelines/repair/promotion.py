@@ -11,6 +11,7 @@ from hasteward.domain.repair import RepairRequest, Target
 from hasteward.domain.report import Assessment, Authority, Remediation, TriageReport
 from hasteward.domain.suggestion import Suggestion
 from hasteward.pipelines.repair.decision import (
+    CAPTURED,
     GateRefusal,
     GateRule,
     RepairDecision,
@@ -50,7 +51,7 @@ def decide_promotion(
         reason=f"its data was chosen with --promote {ordinal}",
         # Its own files are saved first if it has data that no other member has (a "branch").
         capture=has_branch(member),
-        gives_up=GivenUp(f"{lost}; captured first") if lost else "",
+        gives_up=GivenUp(f"{lost}; {CAPTURED}") if lost else "",
         # the other members whose files are saved first
         captures=tuple(other.member for other in losing_data + also_saved),
     )
@@ -81,7 +82,7 @@ def decide_blind_promotion(report: TriageReport, member: Assessment) -> RepairDe
     at_risk = [other for other in report.assessments if other is not member and not loses_nothing(other)]
     losses = [describe_data_at_risk(report, other) for other in at_risk if not other.blank]
     if losses:
-        losses.append("captured first")
+        losses.append(CAPTURED)
     emptied = [other.member for other in at_risk if other.blank]
     losses += [f"any commits that only {name} had, whose files are gone" for name in emptied]
     target = Target(
