@@ -70,6 +70,15 @@ def test_a_repository_is_remembered_and_another_in_its_place_is_refused(tmp_path
     assert [path.name for path in file.parent.iterdir()] == ["repositories.json"]
 
 
+def test_a_location_that_is_not_utf_8_is_remembered_like_any_other(tmp_path: Path) -> None:
+    known = KnownRepositories(tmp_path / "repositories.json")
+
+    known.check("/caf\udce9", "a" * 64)
+    known.check("/backups", "b" * 64)
+
+    assert known.all() == {"/caf\udce9": "a" * 64, "/backups": "b" * 64}
+
+
 def test_without_a_state_file_nothing_is_remembered() -> None:
     for file in (None, Path("/proc/nowhere/repositories.json")):
         known = KnownRepositories(file)

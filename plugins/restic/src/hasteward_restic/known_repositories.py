@@ -125,13 +125,14 @@ class KnownRepositories:
         if self._file is None:
             return {}
         # imported late, so that restic is opening the repository meanwhile
-        from pydantic import TypeAdapter, ValidationError
+        from pydantic import TypeAdapter
 
         try:
-            return TypeAdapter(dict[str, str]).validate_json(self._file.read_bytes())
+            # pydantic's own parser rejects the escapes of a path that is not UTF-8
+            return TypeAdapter(dict[str, str]).validate_python(json.loads(self._file.read_bytes()))
         except OSError:
             return {}
-        except ValidationError as error:
+        except ValueError as error:
             raise InvalidInput(
                 f"{self._file} is damaged, so it is not known whether this is the same repository",
                 hint="check the mounts and URLs, then delete the file; the repository that is found next "
