@@ -16,6 +16,8 @@ from hasteward_standalone.facts.members import HOST, PORTS, check_selector, pars
 from hasteward_standalone.facts.patterns import check_patterns
 from hasteward_standalone.resources import DEFAULT_USERS, MAX_TABLE_LOCK_SECONDS, db_type, folder_name
 
+#: how Python decodes the bytes of an argument that are not UTF-8
+_NOT_UTF_8 = re.compile(r"[\udc80-\udcff]")
 #: the members of a MongoDB replica set, as its tools take them: [SET/]HOST[:PORT],...
 _MEMBER = r"(?:\w[\w.-]*|\[[0-9a-fA-F:.]+\])(?::\d{1,5})?"
 _MEMBERS = re.compile(rf"(?:\w[\w.-]*/|(?=.*,)){_MEMBER}(?:,{_MEMBER})*", re.ASCII)
@@ -147,6 +149,9 @@ class StandaloneSettings(BaseModel):
             names = path.rstrip("/").split("/")[1:]
             if not path.startswith("/") or not names or {".", "..", ""} & set(names):
                 raise ValueError(f"{flag} {path!r} is not an absolute path without . and ..")
+        for path in self.path:
+            if _NOT_UTF_8.search(path):  # a manifest could not name it
+                raise ValueError(f"--path {path!r} is not UTF-8; name a directory above it, or rename it")
         folders = sorted(path.rstrip("/") + "/" for path in self.path)
         for outer, inner in itertools.pairwise(folders):
             if inner.startswith(outer):

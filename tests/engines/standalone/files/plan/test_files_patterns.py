@@ -57,6 +57,7 @@ def test_no_pattern_backtracks_without_end(pattern: str) -> None:
         ({"exclude_path": ("a/**/" * 5 + "b",)}, r"has \*\* in more than 4 places"),
         ({"include_path": ("",)}, "--include-path '' cannot be used: it is empty"),
         ({"include_path": ("../etc",)}, r"has //, \. or \.\."),
+        ({"path": ("/caf\udce9",)}, r"--path '/caf.udce9' is not UTF-8; name a directory above it"),
         ({"into": ""}, "--into '' is not an absolute path"),
         ({"into": "/"}, "--into '/' is not an absolute path"),
         ({"db_type": "postgres", "path": (), "into": "/x"}, "--into is for --db-type files"),
