@@ -26,7 +26,7 @@ from hasteward.adapters.programs import ProgramExit
 from hasteward.adapters.system import SystemClock, leave_no_core_dump
 from hasteward.app.output.results import Envelope
 from hasteward.app.world import World
-from hasteward.domain.errors import ExitCode, RunFailed
+from hasteward.domain.errors import ExitCode, Interrupted, RunFailed
 from hasteward.domain.units import duration
 from hasteward.ports.interruption import Stopped
 from hasteward_commands.relay import Relay, replay
@@ -38,6 +38,8 @@ if TYPE_CHECKING:
 #: how long a child may clean up before it is killed
 _GRACE_SECONDS = 120.0
 _POLL_SECONDS = 0.2
+#: how a child ends that is stopped before its job has begun: after and before it has set its signal handler
+_STOPPED_STATUSES = {0, -signal.SIGTERM}
 
 
 class TimeLimit(NamedTuple):
@@ -78,7 +80,7 @@ def run_in_child(
 
     The child is stopped at its `limit` or when `stop` returns True, and killed if its cleanup takes too
     long. Its calls of `emit`, `hide` and `detail` go to `reporter`. Raises RunFailed if it times out or gives
-    no answer.
+    no answer, and Interrupted if it is stopped before the job has begun.
     """
     if limit and limit.seconds <= 0:  # other clusters have used up the time
         raise limit.error
@@ -110,9 +112,12 @@ def run_in_child(
         except EOFError, OSError:
             pass
         finally:
-            status = _wait_or_kill(child, patience=0 if stopped and answer is None else _GRACE_SECONDS)
+            grace_left = max(0, deadline - time.monotonic())
+            status = _wait_or_kill(child, grace_left if stopped and answer is None else _GRACE_SECONDS)
     if limit and timed_out and (answer is None or answer.exit_code == ExitCode.INTERRUPTED):
         raise limit.error
+    if answer is None and status in _STOPPED_STATUSES and stop():
+        raise Interrupted("stopped while its process was starting")
     if answer is None:
         raise RunFailed(
             f"its process {ProgramExit(status).ending}, without an answer",
