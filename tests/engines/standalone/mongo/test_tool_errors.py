@@ -9,13 +9,13 @@ from pathlib import Path
 
 import pytest
 
-from hasteward import Algorithm, HostRef, ProgramMissing, RunFailed
+from hasteward import Algorithm, Check, CheckStatus, DependencyError, HostRef, ProgramMissing, RunFailed
 from hasteward.testing import ToyWorld
 from hasteward_sql.address import Address
 from hasteward_standalone.mongo.collect.archive import Prelude
 from hasteward_standalone.mongo.collect.client import Client
 from hasteward_standalone.mongo.collect.lock import _HOLD
-from hasteward_standalone.mongo.collect.privileges import MongoPrivileges
+from hasteward_standalone.mongo.collect.privileges import MongoPrivileges, check_restore
 from hasteward_via.processes import HostProcesses
 
 LOG = "10:00\tpreparing\n10:01\tFailed: not authorized on shop\n10:01\t0 documents restored"
@@ -51,10 +51,11 @@ def test_a_tool_is_missing_only_if_the_shell_does_not_find_it(tmp_path: Path) ->
     context = replace(ToyWorld().context(), host=HostProcesses(os.environ, tmp_path / "locks"), shells=None)
     client = Client(HostRef(), Algorithm.SHA256, Address())
 
-    client.raise_if_missing(context, "sh", explained(127, "error while loading shared libraries"))
-    client.raise_if_missing(context, "mongonone", explained(1, LOG))
+    client.raise_unless_started(context, "mongonone", explained(1, LOG))
+    with pytest.raises(DependencyError, match="sh in this host cannot start: error while loading shared"):
+        client.raise_unless_started(context, "sh", explained(127, "error while loading shared libraries"))
     with pytest.raises(ProgramMissing, match="there is no mongonone in "):
-        client.raise_if_missing(context, "mongonone", explained(127, ""))
+        client.raise_unless_started(context, "mongonone", explained(127, ""))
 
 
 def test_a_probe_of_privileges_names_the_tool_that_is_missing(tmp_path: Path) -> None:
@@ -67,6 +68,25 @@ def test_a_probe_of_privileges_names_the_tool_that_is_missing(tmp_path: Path) ->
         _ = privileges.sharded
     with pytest.raises(ProgramMissing, match="there is no mongoimport in "):
         privileges._may_insert("shop")
+
+
+def test_a_mongorestore_that_cannot_start_is_a_warning_and_an_absent_one_is_not(tmp_path: Path) -> None:
+    context = replace(ToyWorld().context(), host=HostProcesses(os.environ, tmp_path / "locks"), shells=None)
+    client = Client(HostRef(("env", f"PATH={tmp_path}:/usr/bin:/bin")), Algorithm.SHA256, Address())
+    listing = Prelude({"server_version": "8.0.0"}, ())
+    assert check_restore(context, client, listing) is None
+
+    tool = tmp_path / "mongorestore"
+    tool.write_text("#!/bin/sh\necho 'libssl.so.1.1: cannot open shared object file' >&2; exit 127\n")
+    tool.chmod(0o755)
+
+    assert check_restore(context, client, listing) == Check(
+        "restore",
+        f"a restore may not be possible: mongorestore in {client.place} cannot start:"
+        " libssl.so.1.1: cannot open shared object file",
+        CheckStatus.WARNING,
+        "install the MongoDB Database Tools there again",
+    )
 
 
 @pytest.mark.parametrize("shell", [("dash",), ("bash",), ("busybox", "sh")], ids=" ".join)

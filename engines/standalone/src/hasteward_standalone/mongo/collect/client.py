@@ -22,6 +22,7 @@ from bson import json_util
 from hasteward import (
     Algorithm,
     Coprocess,
+    DependencyError,
     EngineContext,
     Place,
     ProgramMissing,
@@ -339,11 +340,18 @@ class Client:
     def _has_tool(self, context: EngineContext, program: str) -> bool:
         return capture(context, self.place, self._shell_command(f"command -v {program}")).exit_status == 0
 
-    def raise_if_missing(self, context: EngineContext, program: str, error: RunFailed) -> None:
-        """Raise ProgramMissing if `program` has failed with `error` because it is not installed."""
-        # A program that lacks a shared library has the same exit status.
-        if error.program_status == _NOT_FOUND and not self._has_tool(context, program):
+    def raise_unless_started(self, context: EngineContext, program: str, error: RunFailed) -> None:
+        """Raise DependencyError if `error` is no answer of the server, because `program` has not started."""
+        if error.program_status != _NOT_FOUND:
+            return
+        if not self._has_tool(context, program):
             raise missing_tool_error(program, self.place) from error
+        # A program that lacks a shared library has the same exit status.
+        raise DependencyError(
+            f"{program} in {self.place} cannot start: {error.program_stderr}",
+            hint="install the MongoDB Database Tools there again",
+            code="mongo.no_client",
+        ) from error
 
     def export(self, context: EngineContext, name: CollectionName, *options: str) -> list[dict[str, Any]]:
         """Return the few documents that these options select. Only mongoexport can sort."""

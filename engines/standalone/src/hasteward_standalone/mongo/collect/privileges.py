@@ -16,6 +16,7 @@ from hasteward import (
     DependencyError,
     EngineContext,
     HastewardError,
+    ProgramMissing,
     Refused,
     RunFailed,
     Selection,
@@ -52,7 +53,12 @@ class MongoPrivileges:
         if self._client.scratch:
             return True
         try:
-            return not _DENIED.search(self._apply_ops_error) and self._may_insert(JOURNAL.database)
+            if _DENIED.search(self._apply_ops_error):
+                return False
+        except ProgramMissing:  # a host that only backs up needs no mongorestore
+            return True
+        try:
+            return self._may_insert(JOURNAL.database)
         except DependencyError:  # only a restore by copies needs mongoimport
             return True
 
@@ -129,11 +135,11 @@ class MongoPrivileges:
         return self._tried[key]
 
     def _error_of(self, program: str, write: Callable[[], None]) -> str:
-        """Run a probe and return its error message, or "". Raise DependencyError if `program` is missing."""
+        """Run a probe and return its error message, or "". Raise DependencyError if `program` cannot run."""
         try:
             write()
         except RunFailed as error:
-            self._client.raise_if_missing(self._context, program, error)
+            self._client.raise_unless_started(self._context, program, error)
             return error.message
         return ""
 
