@@ -480,13 +480,26 @@ def test_what_a_dead_or_failed_load_has_left_is_dropped(server: Mongo, keeper: S
         if staged(server):
             raise Death
 
+    canaries: list[str] = []
+
+    def has_cleaned_up() -> bool:
+        present = [name for name in server.names() if name.startswith("shop.hasteward_new")]
+        canaries.extend(name for name in present if name.endswith("_"))
+        return bool(canaries) and canaries[0] not in present
+
+    def create_late() -> None:
+        """Do what the server does if it was slow with a command of the load."""
+        server.client.shop[canaries[0].removeprefix("shop.") + "totals"].insert_one({})
+        canaries.clear()
+
     snapshot = keeper.backup().snapshot
     saved, damaged, host = server.content(), damage(server), keeper.host
     before, archive = server.names(), keeper.repository.files[snapshot]
     keeper.repository.files[snapshot] = archive.replace(b"n_1", b"n_2")
+    once(keeper, has_cleaned_up, create_late)
     with pytest.raises(Unproven, match="does not match its digest"):
         keeper.restore()
-    assert server.names() == before
+    assert (server.names(), canaries) == (before, [])
     keeper.repository.files[snapshot] = archive
     keeper.host = Watched(host, die_after_the_load)
     with pytest.raises(Death):

@@ -193,6 +193,9 @@ class Session:
             with contextlib.suppress(HastewardError):  # if this fails, the next restore or undo cleans up
                 if record.phase is Phase.LOADING and record in self.reread().open_runs:
                     self.clean_up()
+                    # A busy server may create a collection after the load that asked for it was stopped.
+                    if self.reread().staged:
+                        self.clean_up()
             raise
 
 
