@@ -34,6 +34,7 @@ from .ports.kubernetes import PODS as PODS
 from .ports.kubernetes import Json as Json
 from hasteward_kit.processes.questions import capture as capture
 from hasteward_kit.processes.streaming import upload as upload
+from hasteward_kit.domain.disk_reserve import reserve_of as reserve_of
 from .streams.proof import Algorithm as Algorithm
 
 # Dump and restore
@@ -336,6 +337,7 @@ from hasteward_pitr.port import LoggedChange as LoggedChange
 
 # Saving logs
 from .ports.logs import LogSource as LogSource
+from hasteward_pitr.port import BaseBackupSource as BaseBackupSource
 from .domain.snapshots.log_pieces import LoggedSwap as LoggedSwap
 from .domain.snapshots.log_pieces import LogPosition as LogPosition
 from .domain.snapshots.log_pieces import LogRange as LogRange

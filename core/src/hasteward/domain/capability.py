@@ -95,7 +95,8 @@ class DumpLayout:
 
     `recovers` are the fields of `RecoveryTarget` that the console offers for this data, provided that the
     engine has the recovery hooks. For data in a pod they are offered only if `recovers_in_pods` is set.
-    `saves_logs` means that the hook `logs` serves this data.
+    `saves_logs` means that the hook `logs` serves this data. With `has_base_backups`, these logs are replayed
+    onto base backups instead of dumps, and its result is a `BaseBackupSource`.
     """
 
     file: str
@@ -107,6 +108,7 @@ class DumpLayout:
     recovers: tuple[str, ...] = ("time", "before")
     recovers_in_pods: bool = True
     saves_logs: bool = False
+    has_base_backups: bool = False
 
     def tag(self, selected: Selection) -> str:
         """Return the `selection` tag of a backup: this layout's selection combined with `selected`."""

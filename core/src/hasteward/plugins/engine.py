@@ -102,6 +102,10 @@ class Engine:
         # Without the hook `logs`, `layout` is not asked: it may need options that only a backup has.
         return self.supports("logs") and self.layout(options).saves_logs
 
+    def logs_by_default(self, options: Mapping[str, Value]) -> bool:
+        """Return whether a log job covers this data unasked. Base backups cost too much for that."""
+        return self.saves_logs(options) and not self.layout(options).has_base_backups
+
     def compares_rows(self, options: Mapping[str, Value]) -> bool:
         """Return whether the engine can compare the rows of the kind of data that `options` select."""
         return self.supports("compare_rows") and Feature.TABLE in self.layout(options).features

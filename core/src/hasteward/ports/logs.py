@@ -54,7 +54,8 @@ class LogSource(Protocol):
         """Write a file's bytes from `start` into the empty file `into`, proven, and return their range.
 
         The range MUST end at the file's size, or have at least `limit` bytes and not many more. It may be
-        empty. The offset 0 means the beginning of a file. `last` is the range that was saved last, if any.
+        empty. The offset 0 means the beginning of a file. `last` is the range that was saved last, if any;
+        the range may begin at its end if the server no longer has `start`.
         Raises Refused with the code ``recovery.log_broken`` if the log is damaged or lacks a change, and
         another error if it may only be slow.
         """

@@ -60,6 +60,8 @@ DATABASES = {
             features=frozenset(Feature),
             recovers=("time",),
             recovers_in_pods=False,
+            saves_logs=True,
+            has_base_backups=True,
         ),
         default_user="postgres",
         default_port=5432,

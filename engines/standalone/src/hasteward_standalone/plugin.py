@@ -252,7 +252,7 @@ class StandaloneEngine(EngineSpec):
 
     @hookimpl
     def logs(self, context: EngineContext, cluster: ClusterRef, member: str) -> LogSource:
-        """List the binary logs of a MariaDB or MySQL server."""
+        """List the binary logs of a MariaDB or MySQL server, or the WAL of PostgreSQL."""
         del member
         from hasteward_standalone.recover import logs
 

@@ -22,7 +22,7 @@ from hasteward_standalone.operations import operations_on
 
 
 def recover(context: EngineContext, cluster: ClusterRef, options: RecoveryOptions) -> PlannedRecovery:
-    """Log in, and plan a point-in-time recovery with pgBackRest or the binary logs."""
+    """Log in, and plan a point-in-time recovery from the WAL or the binary logs."""
     return operations_on(context, cluster, parse_settings(context.options)).recover(options)
 
 
@@ -49,13 +49,13 @@ def later_commits(
     backup: RestoreSource | None,
     selection: Selection,
 ) -> bool:
-    """Return whether the saved binary logs have commits that a restore of `backup` would leave out."""
+    """Return whether the saved logs have commits that a restore of `backup` would leave out."""
     operations = operations_on(context, cluster, parse_settings(context.options))
     return operations.later_commits(logs, backup, selection)
 
 
 def logs(context: EngineContext, cluster: ClusterRef) -> LogSource:
-    """Log in, and list the binary logs for ``backup --method logs``."""
+    """Log in, and list the logs for ``backup --method logs``."""
     wanted = parse_settings(context.options)
     operations = operations_on(context, cluster, wanted)
     where = operations.place()

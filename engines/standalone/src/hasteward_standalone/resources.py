@@ -246,7 +246,8 @@ OPTIONS = (
     ),
     OptionSpec(
         "into",
-        "Restore files into this directory instead of their original location.",
+        "Restore files into this directory instead of their original location. For PostgreSQL, with --at:"
+        " write a whole data directory there.",
         metavar="DIR",
         in_file=False,
         in_environment=False,

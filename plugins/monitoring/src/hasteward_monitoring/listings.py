@@ -100,7 +100,14 @@ class _ChainsByCluster(Mapping[str, Sequence[LogChain]]):
     """Decodes a cluster's pieces when they are first needed, because a host reads only its own of many."""
 
     def __init__(self, snapshots: Sequence[Snapshot]) -> None:
-        self._damage = [snapshot for snapshot in snapshots if snapshot.tags.type == SnapshotType.DAMAGE]
+        base_runs = {snapshot.tags.run for snapshot in snapshots if snapshot.tags.type == SnapshotType.BASE}
+        #: what a chain needs beside its pieces: known damage, and base backups with their manifests
+        self._related = [
+            snapshot
+            for snapshot in snapshots
+            if snapshot.tags.type == SnapshotType.DAMAGE
+            or (snapshot.tags.run in base_runs and snapshot.tags.type not in LOG_TYPES)
+        ]
         self._snapshots: dict[str, list[Snapshot]] = {}
         self._chains: dict[str, list[LogChain]] = {}
         for snapshot in snapshots:
@@ -109,7 +116,7 @@ class _ChainsByCluster(Mapping[str, Sequence[LogChain]]):
 
     def __getitem__(self, cluster: str) -> Sequence[LogChain]:
         if cluster not in self._chains:
-            self._chains[cluster] = log_chains([*self._snapshots[cluster], *self._damage])
+            self._chains[cluster] = log_chains([*self._snapshots[cluster], *self._related])
         return self._chains[cluster]
 
     def __iter__(self) -> Iterator[str]:

@@ -2,17 +2,34 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Protocol
 
+from hasteward.domain.lacks import Lack
 from hasteward.domain.plan import Plan
+from hasteward.domain.reading import Reading
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.ports.context import DumpOptions, DumpProof, DumpSink, RestoreOptions, RestoreSource
 from hasteward.ports.logs import SavedChain
 from hasteward_kit.scratch.port import DrillOptions
+
+
+class BaseBackupSource(Protocol):
+    """What a `LogSource` MUST also offer if `DumpLayout.has_base_backups` is set."""
+
+    def back_up(self, sink: DumpSink, key: str) -> DumpProof:
+        """Write a copy of the server's files that is consistent by itself, for `LogSource.position_of`.
+
+        `key` is a short word for the repository. Raises Refused with the code ``lock.held`` if another run
+        is at work for the same key. Whatever holds the server's log meanwhile MUST end with this process,
+        and before it fills the server's disk.
+        """
+
+    def disk_sizes(self) -> Collection[int]:
+        """Return the total bytes of each file system that the server writes to, as far as they are seen."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,6 +71,9 @@ class RecoveryOptions:
     `known_databases` are all that the cluster's backups hold of `selection`, or None. A backup that selects
     these can serve as a base, although `selection` also has the databases that the logs create.
 
+    `into` is the directory of ``restore --into``, which `RecoveredServer.keep` then fills with the data of
+    the stopped server. Nothing in that may run by itself, unless `original_is_gone`.
+
     The logs have every database of the server. The engine MUST NOT show names or rows of those outside
     `EngineContext.share`, or with `is_for_tenant`, outside `selection`.
     """
@@ -74,6 +94,8 @@ class RecoveryOptions:
     only_saved: bool = False
     is_for_tenant: bool = False
     known_databases: tuple[str, ...] | None = None
+    into: str = ""
+    original_is_gone: bool = False
 
     @property
     def saves(self) -> bool:
@@ -96,11 +118,16 @@ class LastCommit:
 class KeptServer:
     """A recovered server that outlasts its run.
 
-    `name` is its `KeptData.name`, and `connect` is the command that logs in.
+    `name` is its `KeptData.name`, and `connect` is the command that logs in. With `RecoveryOptions.into`,
+    they are that directory and the command that starts its server; `switched_off` and `lacks` are then as in
+    a `RestoreOutcome`, and `checks` say what was checked.
     """
 
     name: str
     connect: str
+    switched_off: tuple[str, ...] = ()
+    lacks: tuple[Lack, ...] = ()
+    checks: tuple[str, ...] = ()
 
 
 class RecoveredServer(Protocol):
@@ -154,6 +181,10 @@ class RecoveryWindow:
 
     With `RecoveryOptions.monitoring`, the period may really begin with an older backup. `logs_since` is then
     the time before which the server has no logs.
+
+    `latest` may need the live server. If `source` is an archive, it has every commit before `archived` even
+    without the server. `is_archive_on_server` says whether it would be lost with the server's machine, or is
+    None if that is not known.
     """
 
     source: str
@@ -161,6 +192,8 @@ class RecoveryWindow:
     latest: datetime
     notes: tuple[str, ...] = ()
     logs_since: datetime | None = None
+    archived: Reading[datetime] | None = None
+    is_archive_on_server: bool | None = None
 
 
 @dataclass(frozen=True, slots=True)

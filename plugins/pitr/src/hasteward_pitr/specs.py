@@ -72,11 +72,11 @@ class RecoveryEngineHooks(EngineHooks):
     def logs(self, context: EngineContext, cluster: ClusterRef, member: str) -> LogSource:
         """List the log files of one server, so that ``hasteward backup --method logs`` can save what is new.
 
-        This is for logs that `recover` can replay onto a dump. `member` is the member whose log was saved or
-        dumped last, or "". If it is gone for good, return the log of another one; if it may be back soon,
-        raise. MUST NOT change anything, take a lock or need more privileges than `dump` and reading the log.
-        Raises Refused with the code ``recovery.off`` or ``recovery.log_filtered`` if the server does not log
-        every change. An engine with the hook `layout` also sets `DumpLayout.saves_logs`. Optional.
+        `recover` replays these logs onto a dump, or onto a base backup. `member` is the member whose log was
+        saved or dumped last, or "". If it is gone for good, return the log of another one; if it may be back
+        soon, raise. MUST NOT change anything, take a lock or need more privileges than `dump` and reading the
+        log. Raises Refused with the code ``recovery.off`` or ``recovery.log_filtered`` if the server does not
+        log every change. An engine with the hook `layout` also sets `DumpLayout.saves_logs`. Optional.
         """
         raise NotImplementedError
 

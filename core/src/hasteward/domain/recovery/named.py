@@ -18,6 +18,12 @@ def named_snapshot(
     """Return the snapshot whose id begins with `reference`. Raise InvalidInput unless it is `wanted`."""
     entry = snapshot_by_id(listed, reference)
     snapshot = entry.snapshot
+    if snapshot.tags.type == SnapshotType.BASE and wanted[0].type:
+        raise InvalidInput(
+            f"snapshot {snapshot.short_id} is a base backup, which is only the start of the saved logs",
+            hint="give --at latest or another moment; or name a snapshot of the type backup",
+            code="snapshot.other",
+        )
     # The selection is ignored here, because the engine reports which part of it a snapshot lacks.
     filters = [replace(snapshot_filter, selection=()) for snapshot_filter in wanted]
     if not any(snapshot_filter.matches(_as_backup(snapshot)) for snapshot_filter in filters):

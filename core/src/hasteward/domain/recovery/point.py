@@ -22,7 +22,7 @@ from hasteward.domain.recovery.current_series import (
     databases_in,
     is_extra,
 )
-from hasteward.domain.recovery.named import describe_wanted, named_snapshot, noun_for
+from hasteward.domain.recovery.named import describe_wanted, named_snapshot, noun_for, snapshot_by_id
 from hasteward.domain.recovery.other_series import (
     common_part,
     databases_of,
@@ -97,13 +97,21 @@ class _Search:
             if entry.proven and any(wanted.matches(entry.snapshot) for wanted in wish.wanted)
         ]
         self._timeline = Timeline(self._matching, holdings.chains, holdings.accepted)
+        # A base backup is of no use without its logs.
+        chains = () if wish.logs is LogUse.NONE else holdings.chains
+        self._base_backups = [entry for chain in chains for entry in chain.base_backups]
 
     def named(self) -> RecoveryPoint:
         """Return the snapshot that the user has named, and its logs if they are asked for."""
-        entry = named_snapshot(self._holdings.entries, self._wish.snapshot, self._wish.wanted)
+        reference = self._wish.snapshot
+        is_base = any(entry.snapshot.id.startswith(reference) for entry in self._base_backups)
+        if is_base:
+            entry = snapshot_by_id(self._base_backups, reference)
+        else:
+            entry = named_snapshot(self._holdings.entries, reference, self._wish.wanted)
         snapshot = entry.snapshot
         point = RecoveryPoint(entry, warnings=tuple(self._about_named(entry)))
-        if not entry.proven or snapshot.tags.type != SnapshotType.BACKUP:
+        if not (entry.proven and (is_base or snapshot.tags.type == SnapshotType.BACKUP)):
             if self._wish.logs is not LogUse.NONE:
                 raise _no_logs_error(snapshot)
             return point
@@ -173,7 +181,7 @@ class _Search:
             if not (entry.damaged or (entry.snapshot.empty and entry.predecessor))
         ]
         is_to_end = self._wish.logs is LogUse.TO_END
-        entry = self._choose(intact, () if is_to_end else self._former_servers())
+        entry = self._choose(intact, () if is_to_end else self._former_servers()) or self._last_base_backup()
         if entry is None:
             return RecoveryPoint(None)
         if is_to_end:
@@ -184,6 +192,12 @@ class _Search:
                 self._logs_from(other.backup, candidates), newer_part=self.with_end(point, has_all=True)
             )
         return point
+
+    def _last_base_backup(self) -> SnapshotEntry | None:
+        """Return the newest base backup up to the moment. It leads to its logs where no dump is that old."""
+        until = self._wish.until
+        intact = (entry for entry in self._base_backups if entry.proven and not entry.damaged)
+        return next((entry for entry in intact if until is None or entry.snapshot.time <= until), None)
 
     def _logs_from(self, entry: SnapshotEntry, candidates: Sequence[SnapshotEntry]) -> RecoveryPoint:
         """Return the saved logs that lead from the time of this backup to the moment."""
@@ -417,11 +431,12 @@ class _Search:
         return LaterLogs(end, entry, Selection(lost)) if lost and bases else None
 
     def _chain_around(self, backup: RestorableData) -> LogChain | None:
-        """Return the chain that has passed an extra backup of some databases without making it a base."""
+        """Return the chain that has passed a dump, such as an extra one, without making it a base."""
         snapshot = backup.entry.snapshot
         names = self._wanted.selected.databases
         for chain in self._holdings.chains:
-            if not (is_extra(backup.entry, self._matching) or self._is_side_base(backup.entry, chain, names)):
+            names_no_dump = chain.base_backups or is_extra(backup.entry, self._matching)
+            if not (names_no_dump or self._is_side_base(backup.entry, chain, names)):
                 continue
             spans_it = chain.named_bases[-1].time <= snapshot.time and not chain.precedes(snapshot)
             if spans_it and chain.is_of(snapshot.identifiers) and not self._is_of_other_branch(chain, backup):

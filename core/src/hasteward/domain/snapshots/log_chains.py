@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from hasteward.domain.snapshots.damage import known_damage, shorten_id
 from hasteward.domain.snapshots.identity import may_be_same
-from hasteward.domain.snapshots.listing import SnapshotEntry
+from hasteward.domain.snapshots.listing import SnapshotEntry, entries
 from hasteward.domain.snapshots.log_pieces import BreakRecord, ChainBase, ChainId, LogPiece, LogPosition
 from hasteward.domain.snapshots.tags import Snapshot, SnapshotType
 
@@ -45,7 +45,8 @@ class LogChain:
 
     `pieces` are in the order of their ends, and never empty. They may overlap, and have holes if some were
     removed or damaged. `superseded` are the snapshots whose bytes one of the `pieces` has too. `breaks` are
-    oldest first, and leave out those that have healed.
+    oldest first, and leave out those that have healed. `base_backups` are the snapshots of the type ``base``
+    that the pieces name, newest first; a chain that has them continues no dump.
     """
 
     cluster: str
@@ -53,6 +54,7 @@ class LogChain:
     pieces: tuple[StoredPiece, ...]
     superseded: tuple[Snapshot, ...] = ()
     breaks: tuple[StoredBreak, ...] = ()
+    base_backups: tuple[SnapshotEntry, ...] = ()
 
     @property
     def last(self) -> LogPiece:
@@ -161,7 +163,7 @@ class LogChain:
         """Return the `named_bases` that can still be restored, newest first, each with its entry."""
         usable = {
             entry.snapshot.tags.run: entry
-            for entry in listing
+            for entry in self.base_backups or listing
             if entry.proven and not entry.damaged
             if _is_backup(entry.snapshot) and cluster_of(entry.snapshot) == self.cluster
         }
@@ -174,7 +176,7 @@ class LogChain:
 
 def _is_backup(snapshot: Snapshot) -> bool:
     """Return whether a snapshot can be a base. A repair saves a backup and diverged members in one run."""
-    return snapshot.tags.type == SnapshotType.BACKUP
+    return snapshot.tags.type in {SnapshotType.BACKUP, SnapshotType.BASE}
 
 
 def cluster_of(backup: Snapshot) -> str:
@@ -199,11 +201,22 @@ def log_chains(snapshots: Sequence[Snapshot], cluster: str = "") -> list[LogChai
         elif (piece := LogPiece.of(snapshot)) and not (damage and shorten_id(snapshot.id) in damage.hurt):
             pieces[subject, piece.chain].append(StoredPiece(piece, snapshot))
     chains = []
+    base_backups = _base_backups(snapshots) if pieces else []
     for (subject, chain_id), stored in pieces.items():
         current, superseded = _without_superseded(stored)
         in_order = sorted(breaks[subject, chain_id], key=lambda found: made_at(found.snapshot))
-        chains.append(_without_healed(LogChain(subject, chain_id, current, superseded, tuple(in_order))))
+        runs = {piece.base.run for piece, _ in current}
+        named = tuple(entry for entry in base_backups if entry.snapshot.tags.run in runs)
+        chain = LogChain(subject, chain_id, current, superseded, tuple(in_order), named)
+        chains.append(_without_healed(chain))
     return sorted(chains, key=lambda chain: (chain.id.number, chain.until, chain.id.run), reverse=True)
+
+
+def _base_backups(snapshots: Sequence[Snapshot]) -> list[SnapshotEntry]:
+    """Return the entries of the type ``base``, newest first, without the cost of relating all snapshots."""
+    runs = {snapshot.tags.run for snapshot in snapshots if snapshot.tags.type == SnapshotType.BASE}
+    related = [each for each in snapshots if each.tags.run in runs or each.tags.type == SnapshotType.DAMAGE]
+    return [entry for entry in entries(related) if entry.snapshot.tags.type == SnapshotType.BASE]
 
 
 def _without_healed(chain: LogChain) -> LogChain:

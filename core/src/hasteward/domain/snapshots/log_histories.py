@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from hasteward.domain.snapshots.listing import SnapshotEntry
@@ -85,7 +85,10 @@ class LogHistory:
         for reachable in parts:
             if reachable.part.until < since:
                 break
-            since = min(since, reachable.bases[-1].base.time)
+            base, entry = reachable.bases[-1]
+            # Unlike a dump, a base backup has the data of its end.
+            ended = entry.snapshot.ended if reachable.chain.base_backups else None
+            since = min(since, ended.replace(microsecond=0) + timedelta(seconds=1) if ended else base.time)
         return since, parts[0].part.until
 
 

@@ -31,6 +31,8 @@ class SnapshotType(StrEnum):
     DIVERGED = "diverged"
     #: the dump of a point-in-time recovery, or a pre-restore copy; never ``latest``, and it `expires`
     RECOVERED = "recovered"
+    #: a copy of a server's files, onto which its saved logs are replayed; never restored by itself
+    BASE = "base"
     MANIFEST = "manifest"
     VERDICT = "verdict"
     #: a check of the repository without findings; belongs to no cluster

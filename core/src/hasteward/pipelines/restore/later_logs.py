@@ -100,7 +100,8 @@ class LaterLogsGate:
         precedes_break = is_own and snapshot.time < saved.since
         if not precedes_break and _has_same_transactions(snapshot, end):
             return False
-        backup = self._source(logs.backup) if _is_in_log(snapshot, end) and not precedes_break else None
+        is_in_log = is_own if chain.base_backups else _is_in_log(snapshot, end) and not precedes_break
+        backup = self._source(logs.backup) if is_in_log else None
         return self.engine.hooks.later_commits(
             context=self.context, cluster=self.cluster, logs=saved, backup=backup, selection=logs.selection
         )

@@ -56,6 +56,10 @@ from .facts.role import ServerRole as ServerRole
 from .names import BUILTIN_DATABASES as BUILTIN_DATABASES
 from .names import NEW_PREFIX as NEW_PREFIX
 from .names import OLD_PREFIX as OLD_PREFIX
+from .recovery.archive_end import read_archived_until as read_archived_until
+from .recovery.archives import has_later_commits as has_later_commits
+from .recovery.archives import recover as recover
+from .recovery.archives import window as window
 from .recovery.failing_archive import read_reach as read_reach
 from .recovery.failing_archive import require_archiver as require_archiver
 from .recovery.history import BaseBackup as BaseBackup
@@ -67,12 +71,11 @@ from .recovery.history import parse_lsn as parse_lsn
 from .recovery.live_server import WalState as WalState
 from .recovery.live_server import archive_now as archive_now
 from .recovery.live_server import read_wal_state as read_wal_state
-from .recovery.pgbackrest import recover as recover
-from .recovery.pgbackrest import window as window
 from .recovery.plan import with_restore as with_restore
 from .recovery.recovered_server import RecoveredPostgres as RecoveredPostgres
 from .recovery.recovered_server import require_on_history as require_on_history
 from .recovery.recovered_server import roll_back_prepared as roll_back_prepared
+from .recovery.wal_source import find_wal as find_wal
 from .restore.gates import space_needed as space_needed
 from .restore.kept_data import discard as discard
 from .restore.kept_data import in_use as in_use

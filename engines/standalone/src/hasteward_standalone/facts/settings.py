@@ -34,6 +34,12 @@ _FILE_OPTIONS = (
 WITHOUT_RECOVERY = frozenset(kind for kind, database in DATABASES.items() if not database.layout.recovers)
 
 
+def _check_absolute(flag: str, path: str) -> None:
+    names = path.rstrip("/").split("/")[1:]
+    if not path.startswith("/") or not names or {".", "..", ""} & set(names):
+        raise ValueError(f"{flag} {path!r} is not an absolute path without . and ..")
+
+
 class StandaloneSettings(BaseModel):
     """The engine's validated options: what to save and how to log in. They never hold the password itself."""
 
@@ -90,7 +96,12 @@ class StandaloneSettings(BaseModel):
             member._check_tls()  # noqa: SLF001  of the same class
         if self.db_type is DbType.FILES:
             self._check_paths()
-        elif given := [name for name in _FILE_OPTIONS if getattr(self, name)]:
+            return self
+        given = [name for name in _FILE_OPTIONS if getattr(self, name)]
+        if self.into and self.db_type is DbType.POSTGRES:
+            _check_absolute("--into", self.into)
+            given.remove("into")
+        if given:
             raise ValueError(f"--{given[0].replace('_', '-')} is for --db-type files")
         return self
 
@@ -146,9 +157,7 @@ class StandaloneSettings(BaseModel):
         if self.into is not None:
             places.append(("--into", self.into))
         for flag, path in places:
-            names = path.rstrip("/").split("/")[1:]
-            if not path.startswith("/") or not names or {".", "..", ""} & set(names):
-                raise ValueError(f"{flag} {path!r} is not an absolute path without . and ..")
+            _check_absolute(flag, path)
         for path in self.path:
             if _NOT_UTF_8.search(path):  # a manifest could not name it
                 raise ValueError(f"--path {path!r} is not UTF-8; name a directory above it, or rename it")

@@ -59,7 +59,10 @@ def dump(
     source = source_of(context, server)
     writer, catalog = write(context, source, sink, server_globals, databases, unlogged=unlogged, salvage=True)
     require_not_swapped(context, login, server_globals, databases)
-    return DumpProof(str(login), server.release.text, writer.sections, dict(catalog))
+    # With this, a restore can tell whether the saved WAL has later commits.
+    return DumpProof(
+        str(login), server.release.text, writer.sections, {**catalog, "transactions": server.transactions}
+    )
 
 
 def source_of(context: EngineContext, server: Server) -> Source:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import posixpath
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
@@ -25,6 +25,7 @@ if TYPE_CHECKING:
         Identity,
         LiveData,
         LoggedChange,
+        LogSource,
         Place,
         PlannedRecovery,
         RecoveryOptions,
@@ -33,6 +34,8 @@ if TYPE_CHECKING:
         RestoreOutcome,
         RestoreSource,
         RowComparison,
+        SavedChain,
+        Selection,
         ServerKind,
     )
     from hasteward_sql.postgresql import Server
@@ -80,6 +83,12 @@ class Operations(DatabaseOperations):
         from hasteward_standalone.postgres.primary import find_server
         from hasteward_standalone.postgres.restore import restore
 
+        if self.wanted.into:
+            raise InvalidInput(
+                "--into needs --at: a data directory comes from the saved WAL, and not from a dump",
+                hint="add --at latest, or omit --into",
+                code="setting.conflict",
+            )
         databases = self.context.databases or tuple(source.manifest.catalog.get("databases", ()))
         server = find_server(replace(self.context, databases=databases), self.cluster, self.wanted)
         return restore(self.context, self.cluster, server, source, options)
@@ -138,7 +147,7 @@ class Operations(DatabaseOperations):
         return compare_rows(context, cluster, source, options)
 
     def recover(self, options: RecoveryOptions) -> PlannedRecovery:
-        """Plan a recovery from pgBackRest's archive."""
+        """Plan a recovery from the saved WAL or from pgBackRest's archive."""
         from hasteward_sql import postgresql
         from hasteward_standalone.postgres.restore import writable_destination
 
@@ -146,15 +155,30 @@ class Operations(DatabaseOperations):
             raise _only_to_a_time()
         self._require_host()
         destination = partial(writable_destination, self.context)
-        return postgresql.recover(self.context, self.cluster, self._server(), options, destination)
+        return postgresql.recover(self.context, self.cluster, self._server, options, destination)
 
     def window(self, options: RecoveryOptions) -> RecoveryWindow | None:
-        """Return the period that pgBackRest's archive covers."""
+        """Return the period that pgBackRest's archive or the saved WAL covers."""
         from hasteward_sql import postgresql
 
-        del options
         self._require_host()
-        return postgresql.window(self.context, self._server())
+        return postgresql.window(self.context, self._server(), options)
+
+    def later_commits(self, logs: SavedChain, backup: RestoreSource | None, selection: Selection) -> bool:
+        """Return whether the saved WAL has commits that the backup lacks, and can be replayed here."""
+        from hasteward_sql.postgresql import has_later_commits
+
+        if self.context.via is None:
+            return False
+        return has_later_commits(self.context, self._server(), logs, backup, selection)
+
+    def logs(self, where: Place, identifiers: Mapping[str, str]) -> LogSource:
+        """Look at the WAL."""
+        from hasteward_sql.postgresql import find_wal
+
+        del where, identifiers  # only a server in a pod has further identifiers
+        self._require_host()
+        return find_wal(self.context, self._server())
 
     def changes(
         self, since: datetime, rows: int, options: RecoveryOptions | None = None

@@ -25,8 +25,8 @@ if TYPE_CHECKING:
 METHOD = Setting(
     "method",
     Kind.CHOICE,
-    "`dump` saves a dump to the repository, and `logs` the new part of the binlog. `native` uses the backup"
-    " tool and storage of the database or its operator.",
+    "`dump` saves a dump to the repository, and `logs` the new part of the binlog or WAL. `native` uses the"
+    " backup tool and storage of the database or its operator.",
     short="-m",
     env=("HASTEWARD_BACKUP_METHOD",),
     default="dump",
@@ -77,6 +77,11 @@ LOST_AT = per_run(
     " loss there is taken for a crash.",
     metavar="ID",
     internal=True,
+)
+NEW_BASE = per_run(
+    "new_base",
+    Kind.BOOLEAN,
+    "With --method logs, for PostgreSQL: make a base backup now, although the saved WAL needs none yet.",
 )
 RESTART_CHAIN = per_run(
     "restart_chain",
@@ -199,6 +204,7 @@ def _logs_work(inputs: Inputs) -> Work:
         schedule=_schedule(settings),
         last_piece=settings.text(LAST_PIECE.name),
         restart_chain=restart_chain,
+        new_base=settings.flag(NEW_BASE.name),
         configuration=configuration(settings, cluster, repository) if restart_chain else None,
         may_shrink=tuple(settings.items("may_shrink")),
         lost_at=tuple(settings.items(LOST_AT.name)),
@@ -260,6 +266,7 @@ COMMAND = Command(
         ACCEPTED,
         LOST_AT,
         LOGS_MAY_CONTAIN,
+        NEW_BASE,
         RESTART_CHAIN,
         LAST_PIECE,
         SAVE_CONFIG,

@@ -4,17 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
+from functools import reduce
 from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple
 
 from hasteward.app.output.results import ClusterData
 from hasteward.domain.capability import Capability
-from hasteward.domain.errors import HastewardError, InvalidInput
+from hasteward.domain.errors import HastewardError, InvalidInput, RunFailed
 from hasteward.domain.events import StepDone
 from hasteward.domain.lost_connection import ConnectionLost
 from hasteward.domain.snapshots.listing import SnapshotType, data_path
 from hasteward.domain.snapshots.log_chains import NEW_CHAIN
 from hasteward.domain.snapshots.selection import WHOLE, Selection
-from hasteward.domain.suggestion import Hint
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 from hasteward_commands import permissions
 from hasteward_commands.backup.lost_connections import LostConnections
@@ -41,7 +42,7 @@ class LogsRequest:
 
     With `restart_chain`, the run also makes the backup that is needed after a break, a crash or an undo, and
     saves `configuration` with it. The parts that match `may_shrink` raise no alert in that backup. For
-    `lost_at` see `BackupRequest`.
+    `lost_at` see `BackupRequest`. A base backup is made whenever the logs need one, or with `new_base`.
     """
 
     command: ClassVar[str] = "backup"
@@ -55,6 +56,7 @@ class LogsRequest:
     configuration: Mapping[str, Any] | None = field(default=None, repr=False, compare=False)
     may_shrink: tuple[str, ...] = ()
     lost_at: tuple[str, ...] = ()
+    new_base: bool = False
 
     def perform(self, run: Execution) -> BackupData:
         """Save what is new. Raises InvalidInput for data that has no such logs."""
@@ -65,7 +67,11 @@ class LogsRequest:
         except NeedsListing:
             result = self._save(run, options)
         backup, lost_at = self._back_up(run, result.backup) if result.backup is not None else _ChainBackup()
-        if backup:
+        if self.new_base and not (result.base_due or result.broken or result.dry_run):
+            result = replace(result, base_due="--new-base asks for it")
+        if result.base_due:
+            result, backup = self._with_base_backup(run, result, options)
+        elif backup:
             result = _in_sum(result, self._save(run, replace(options, may_back_up=False)))
         cluster = self.cluster.cluster
         command = result.selection.backup_command(cluster.flags)
@@ -111,6 +117,12 @@ class LogsRequest:
                 hint="omit --method; `hasteward doctor` says whether it has point-in-time recovery",
                 code="method.unavailable",
             )
+        if self.new_base and not engine.layout(self.cluster.options).has_base_backups:
+            raise InvalidInput(
+                "--new-base: these logs are replayed onto a dump",
+                hint=Suggestion("backup", self.cluster.cluster.flags),
+                code="option.not_offered",
+            )
         needed = (options.last_piece,) if options.last_piece else ()
         repository = run.repository(replace(self.repository, needed=needed))
         repository.prefetch("snapshots")
@@ -120,6 +132,51 @@ class LogsRequest:
         if result.pieces:
             after_writing(run, self.repository, repository, result.added)
         return result
+
+    def _with_base_backup(
+        self, run: Execution, result: LogsResult, options: LogsOptions
+    ) -> tuple[LogsResult, str]:
+        """Make a base backup, and save the logs during and after it. Return the sum, and the backup's id."""
+        from hasteward_commands.backup.base_failures import BaseFailures
+        from hasteward_pitr.logs.base_backup import save_base_backup
+
+        options = replace(options, may_back_up=False)
+        engine = run.engine(self.cluster)
+        repository = run.repository(self.repository)
+        results = [result]
+
+        def save_meanwhile() -> None:
+            try:
+                results.append(self._save(run, options))
+            except HastewardError as error:  # The base backup may be what heals it.
+                run.warn("logs.not_saved", f"the logs were not saved during the base backup: {error.message}")
+
+        failures = BaseFailures(self.cluster.cluster, repository.open().id, run.clock)
+        try:
+            with failures.remembered(may_pause=self.restart_chain):
+                run.recorder.emit(StepDone("logs", f"making a base backup: {result.base_due}"))
+                saved = save_base_backup(
+                    engine,
+                    run.context(self.cluster),
+                    self.cluster.cluster,
+                    repository,
+                    meanwhile=save_meanwhile if result.until else None,
+                    configuration=self.configuration,
+                )
+        except HastewardError as error:
+            if result.until and error.code == "lock.held" and not self.new_base:
+                return result, ""
+            if result.until:
+                error.message = f"the logs are saved, but their base backup is not: {error.message}"
+            raise
+        results += [LogsResult(added=saved.added, stored=saved.stored or 0), self._save(run, options)]
+        if results[-1].until is None and not results[-1].broken:
+            raise RunFailed(
+                f"the server's log does not continue its base backup {saved.snapshot[:8]}",
+                hint="run the same command again",
+                code="logs.base",
+            )
+        return reduce(_in_sum, results), saved.snapshot
 
     def _back_up(self, run: Execution, selection: Selection) -> _ChainBackup:
         """Make the backup that starts a new chain.

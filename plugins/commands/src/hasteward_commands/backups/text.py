@@ -111,7 +111,7 @@ def _table(data: BackupsData, paint: Paint) -> Iterable[str]:
 def _type_cell(snapshot: SnapshotData) -> str:
     if snapshot.expires:
         return f"{snapshot.reason or snapshot.type}, expires {snapshot.expires:%Y-%m-%d}"
-    if snapshot.type == "backup":
+    if snapshot.type in {"backup", "base"}:
         return snapshot.type
     # The file name tells the member, and whether this is its dump or its captured files.
     file_name = snapshot.path.rpartition("/")[2]

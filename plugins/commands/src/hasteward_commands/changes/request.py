@@ -80,7 +80,7 @@ class ChangesRequest:
                 hint=Hint(Suggestion("engines"), "   (shows what each engine supports)"),
                 code="engine.unsupported",
             )
-        saves_logs = engine.saves_logs(self.cluster.options)
+        saves_logs = engine.logs_by_default(self.cluster.options)
         if saves_logs and (data := self._from_job(run)):
             return data
         context = run.context(self.cluster)

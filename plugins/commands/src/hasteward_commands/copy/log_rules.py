@@ -55,6 +55,10 @@ def missing_logs(
             pieces = [stored.snapshot for stored in part.pieces_from(start.base)] + pieces
             if not any(start.base == stored.base for copied in copied_parts for stored in copied.bases):
                 missing.bases.add(start.entry.snapshot.id)
+            if chain.base_backups:  # Unlike dumps, the later ones are copied only for the logs.
+                missing.bases.update(
+                    later.entry.snapshot.id for later in part.bases[: part.bases.index(start)]
+                )
         # The records come first, so that a broken chain never looks as if it went on.
         breaks = [found.snapshot for found in chain.breaks]
         records = [*breaks, *_acceptances(chain, source)] if pieces or same else []

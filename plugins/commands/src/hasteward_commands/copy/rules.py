@@ -40,7 +40,7 @@ def missing_backups(
     A backup is complete with its data, its manifest, its verdicts, and the records that pin it, accept its
     gaps or retire its series. Only backups of `source` that match `wanted` and are not older than `since`
     count, and the `bases` (ids) of saved logs at any age. Recovered snapshots count only if their type is
-    asked for.
+    asked for, and base backups only if they are among the `bases`.
     """
     present = {copy_key(snapshot) for snapshot in target}
     by_id = {snapshot.id: snapshot for snapshot in source}
@@ -60,7 +60,8 @@ def missing_backups(
         is_old = since is not None and backup.time < since and not (new_records and is_present)
         if is_old and backup.id not in bases:
             continue
-        if not wanted.matches(backup) or (backup.is_recovered and not wanted.type):
+        is_wanted = backup.id in bases if backup.tags.type == SnapshotType.BASE else wanted.matches(backup)
+        if not is_wanted or (backup.is_recovered and not wanted.type):
             continue
         own_verdicts = verdicts[verdict_subject(backup.tree, entry.manifest_tree)]
         proof = [by_id[entry.manifest_id], *own_verdicts] if entry.proven else []

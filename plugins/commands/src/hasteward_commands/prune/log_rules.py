@@ -31,6 +31,10 @@ from hasteward.domain.snapshots.log_histories import (
 from hasteward.domain.snapshots.log_pieces import LogPiece
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.domain.snapshots.verdict import VerdictResult
+from hasteward_commands.prune.rules import PruneDecision
+
+#: so long a base backup waits for the piece that names it, because its run may have been killed
+_UNNAMED_PERIOD = timedelta(days=1)
 
 
 @dataclass(slots=True)
@@ -75,6 +79,22 @@ def decide_logs(
         else:
             decision.superseded.append(piece)
     return decision
+
+
+def decide_base_backups(
+    base_backups: Sequence[SnapshotEntry], snapshots: Sequence[Snapshot], now: datetime
+) -> list[PruneDecision]:
+    """Remove base backups, unless they still wait for their logs. `keep_bases` keeps those that logs need."""
+    if not base_backups:
+        return []
+    named = {piece.base.run for piece in map(LogPiece.of, snapshots) if piece}
+    decisions = []
+    for entry in base_backups:
+        backup = entry.snapshot
+        waits = backup.tags.run not in named and now - (backup.ended or backup.time) < _UNNAMED_PERIOD
+        reason = "base backup that waits for its logs" if waits else "base backup that no kept logs need"
+        decisions.append(PruneDecision((entry,), kept=waits, reasons=(reason,)))
+    return decisions
 
 
 def _cluster_logs(
@@ -168,10 +188,8 @@ class _HistoryRetention:
     def _retired_at(self, base: Snapshot) -> datetime | None:
         """Return when the series of `base` was retired, or None if more of its backups are expected."""
         selection = base.tags.selection
-        last = max(
-            entry.snapshot.time for entry in self.backups if entry.snapshot.tags.selection == selection
-        )
-        return self._last_retirement(selection, last)
+        times = [entry.snapshot.time for entry in self.backups if entry.snapshot.tags.selection == selection]
+        return self._last_retirement(selection, max([base.time, *times]))
 
     def _last_retirement(self, selection: str, last: datetime) -> datetime | None:
         """Return when all that was saved with this `selection` tag, up to the time `last`, was retired."""
@@ -189,6 +207,8 @@ def _could_replace(entry: SnapshotEntry, base: Snapshot) -> bool:
     backup = entry.snapshot
     if entry.damaged or entry.predecessor or backup.empty or backup.incomplete or _differs(entry):
         return False
+    if base.tags.type == SnapshotType.BASE:
+        return True  # It has the whole server, whichever databases the user wants of that.
     return backup.path == base.path and not Selection.of(backup.selection).lacks(Selection.of(base.selection))
 
 

@@ -46,7 +46,7 @@ from hasteward_commands.protection import store_protections
 from hasteward_commands.prune import restic
 from hasteward_commands.prune.announcement import announce_removal
 from hasteward_commands.prune.leftovers import leftovers, spent_pins
-from hasteward_commands.prune.log_rules import LogDecision, decide_logs
+from hasteward_commands.prune.log_rules import LogDecision, decide_base_backups, decide_logs
 from hasteward_commands.prune.retention_sources import RetentionSources
 from hasteward_commands.prune.retentions import ClusterKey, Retentions, key_of, read_retentions, widened_by
 from hasteward_commands.prune.rules import PruneDecision, decide, keep_bases, snapshots_of
@@ -397,12 +397,15 @@ class PruneRequest:
             # Otherwise no scheduled prune would ever remove a recovered snapshot.
             types.add(SnapshotType.RECOVERED)
         candidates = [entry for entry in backups if not self.type or entry.snapshot.tags.type in types]
+        base_backups = [entry for entry in backups if entry.snapshot.tags.type == SnapshotType.BASE]
+        candidates = [entry for entry in candidates if entry.snapshot.tags.type != SnapshotType.BASE]
         candidates = _with_selections(run, repository, candidates)
         now = run.clock.now()
         decisions = retentions.decide(candidates, now) if retentions else decide(candidates, self.policy, now)
         if self.type not in {"", SnapshotType.BACKUP}:
             return decisions, LogDecision()
         logs = decide_logs(snapshots, lambda piece: _policy_of(piece, retentions, self.policy), now)
+        decisions += decide_base_backups(base_backups, snapshots, now)
         return keep_bases(decisions, logs.bases), logs
 
     def _describe_policies(

@@ -7,9 +7,11 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
+from hasteward.app.output.event_lines import lacks_data
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.recovery.request import LATEST
+from hasteward.ports.context import RestoreOutcome
 from hasteward_commands import permissions
 from hasteward_commands.restore.guards import guarded_context
 from hasteward_commands.restore.request import PointInTimeData, RestoreData, RestoreRequest
@@ -35,6 +37,11 @@ class PointInTimeRequest(RestoreRequest):
     keep_server: bool = False
     scratch: DrillOptions = field(default_factory=DrillOptions)
 
+    @property
+    def _into(self) -> str:
+        """The engine's option ``--into``: the recovered files go there, and nothing is restored."""
+        return str(self.cluster.options.get("into") or "").rstrip("/")
+
     def __post_init__(self) -> None:
         """Raise InvalidInput unless either ``--at`` or ``--before`` alone says what to restore."""
         if not (self.target.time or self.target.before or self.target.latest):
@@ -50,6 +57,23 @@ class PointInTimeRequest(RestoreRequest):
         if others:
             raise InvalidInput(
                 f"{first} and {others[0]} exclude each other",
+                hint="omit one of them",
+                code="setting.conflict",
+            )
+
+    def _require_whole_server(self) -> None:
+        """Raise InvalidInput for a flag that a data directory cannot follow."""
+        options = self.options
+        flags = {
+            "--database": options.databases,
+            "--table": options.table,
+            "--as": options.rename,
+            "--owner": options.owner,
+            "--keep-server": self.keep_server,
+        }
+        if flag := next((flag for flag, given in flags.items() if given), ""):
+            raise InvalidInput(
+                f"--into and {flag} exclude each other: a data directory has the whole server",
                 hint="omit one of them",
                 code="setting.conflict",
             )
@@ -73,6 +97,8 @@ class PointInTimeRequest(RestoreRequest):
         engine = run.engine(self.cluster, Capability.RECOVER, Capability.RESTORE)
         if not engine.saves_logs(self.cluster.options):
             self._require_own_logs()
+        if self._into:
+            self._require_whole_server()
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
         permissions.require(
@@ -84,6 +110,8 @@ class PointInTimeRequest(RestoreRequest):
             scratch=self.scratch,
             force=self.options.force,
             is_for_tenant=bool(self.owner),
+            into=self._into,
+            original_is_gone=self.options.original_is_gone,
         )
         with guarded_context(self.owner, run, self.cluster) as context, ExitStack() as stack:
 
@@ -101,10 +129,17 @@ class PointInTimeRequest(RestoreRequest):
             last_commit=_exact_timestamp(last_commit.time) if last_commit else None,
             last_commit_position=last_commit.position if last_commit else "",
             expires=result.expires,
-            server=server.name if server else "",
-            connect=server.connect if server else "",
+            server="",
+            connect="",
             saved_until=result.saved_until,
         )
+        if server and self._into:
+            recovery = replace(recovery, directory=server.name, start=server.connect)
+            outcome = RestoreOutcome(checks=server.checks, switched_off=server.switched_off)
+            data = self._data(run, engine, replace(result.restore, outcome=outcome))
+            return replace(data, recovery=recovery, lacks=lacks_data(server.lacks), take_over="")
+        if server:
+            recovery = replace(recovery, server=server.name, connect=server.connect)
         return replace(self._data(run, engine, result.restore), recovery=recovery)
 
 

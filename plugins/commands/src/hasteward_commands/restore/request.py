@@ -41,6 +41,7 @@ class PointInTimeData(Result):
 
     `at` and `lastCommit` are in RFC 3339, to the microsecond, because they may be given to ``--at``.
     `savedUntil` is null unless the logs came from the repository, which has every commit before that time.
+    `directory` is the data directory that ``--into`` has written, and `start` the command that starts it.
     """
 
     at: str | None
@@ -51,6 +52,8 @@ class PointInTimeData(Result):
     server: str
     connect: str
     saved_until: datetime | None = None
+    directory: str = ""
+    start: str = ""
 
     def summarize(self) -> dict[str, Any]:
         """Return the summary of this result that a Job reports to the operator."""

@@ -33,9 +33,11 @@ def restore(
         return
     if data.recovery:
         yield from _recovery(data.recovery, data.cluster, paint)
-    if not data.snapshot:
+    directory = data.recovery.directory if data.recovery else ""
+    if not (data.snapshot or directory):
         return
-    yield f"{paint.good('Restored')} from snapshot {data.snapshot[:8]} in {seconds(data.seconds)}"
+    what = f"into {directory}" if directory else f"from snapshot {data.snapshot[:8]}"
+    yield f"{paint.good('Restored')} {what} in {seconds(data.seconds)}"
     yield from (f"  live now: {text}" for text in data.restored)
     yield from (f"  kept:     {text}" for text in data.kept)
     yield from (f"  checked:  {text}" for text in data.checks if verbose or text not in data.checksums)
@@ -46,6 +48,14 @@ def restore(
     if data.lacks:
         yield paint.bad("Not all has come back:")
         yield from lacks(data.lacks, "  lacks:    ")
+    if data.recovery and directory:
+        yield f"Start it: {data.recovery.start}"
+    else:
+        yield from _next_commands(data, has_triage=has_triage)
+
+
+def _next_commands(data: RestoreData, *, has_triage: bool) -> Iterable[str]:
+    """Yield how to take the original's place, undo the restore, and look at the cluster."""
     if data.take_over:
         yield Hint("This is a copy. If the original is gone for good, take its place: ", data.take_over)
     if names_command(data.undo, "restore"):

@@ -74,6 +74,8 @@ printf '%s\\n' "$d"
 cat >/dev/null
 [ "$needed" = 0 ] || {{ kill -KILL $!; wait; }} 2>/dev/null
 [ -z "$1" ] || [ ! -f "$d/{KEPT_FILE}" ] || exit 0{REMOVE_SCRIPT}"""
+#: prints the link that `_GUARD` has made to the folder $1
+_LINK = 'for l in /var/tmp /tmp; do [ ! -h "$l/${1##*/}" ] || exec printf %s "$l/${1##*/}"; done'
 #: prints where `_GUARD` would create the folder of a recovery
 _RECOVERY_PARENT = 'l=/tmp; [ ! -w /var/tmp ] || l=/var/tmp; cd / && cd "${TMPDIR:-$l}" && pwd'
 
@@ -84,11 +86,13 @@ class ScratchLocation:
 
     The server uses only `folder`, and MUST write its process id to the file ``pid`` there. `host` is the
     shortest command prefix that leads to the server's user, for commands that are shown to people.
+    `short_folder` is a link to `folder` whose path is short enough for a socket, if that may not be.
     """
 
     place: Place
     folder: str
     host: HostRef = field(default_factory=HostRef)
+    short_folder: str = ""
 
 
 #: The former name of `ScratchLocation`.
@@ -104,6 +108,7 @@ def scratch_folder(
     as_root: bool = False,
     beside: HostRef | None = None,
     user: str = "",
+    inside: str = "",
 ) -> Iterator[ScratchLocation]:
     """Provide a temporary folder for a scratch server; after the block, stop the server and delete the
     folder.
@@ -117,8 +122,13 @@ def scratch_folder(
     `as_root` is set because the server runs only as root.
 
     For a recovery, the folder is on the host `beside`, by default in /var/tmp, and `keep_scratch` can keep
-    it. There root becomes `user`, if that is given, and too little space raises Refused.
+    it. There root becomes `user`, if that is given, and too little space raises Refused. With
+    `inside`, the folder is made in that directory, so that its files can be moved there.
     """
+    more_space = "give a directory with more space" if inside else _more_space_hint(beside)
+    is_local = beside is None or beside.is_local
+    if beside and inside:
+        beside = HostRef(tuple(command_line(beside.prefix, ["env", f"TMPDIR={inside}"])), str(beside))
     if beside is None:
         host = HostRef()
         if os.getuid() == 0 and not as_root:  # databases refuse to run as root, and nobody owns no files
@@ -126,7 +136,6 @@ def scratch_folder(
     else:
         remove_dead_recoveries(context, beside)
         host = as_user(context, beside, user or str(NOBODY))
-    is_local = beside is None or beside.is_local
     with_path = ["sh", "-c", _WITH_PATH, "sh", programs]
     mode = "recovery" if beside else ""
     needed_kib = math.ceil(room / 1024)
@@ -136,7 +145,7 @@ def scratch_folder(
         contextlib.ExitStack() as lock,
     ):
         folder = _read_folder_path(guard, _how_to_set_tmpdir(beside))
-        shortage = shortage_error(folder, _more_space_hint(beside))
+        shortage = shortage_error(folder, more_space)
         try:
             if beside is None:
                 with contextlib.suppress(OSError):  # where there are no locks, no run removes it either
@@ -147,8 +156,11 @@ def scratch_folder(
             place = HostRef(tuple(prefix), "the scratch server", scratch=is_local)
             free = _free_bytes(context, place, folder)
             if free < room:
-                raise _no_space_error(folder, free, room, beside)
-            yield ScratchLocation(place, folder, host)
+                refusal = _no_space_error(folder, free, room, beside)
+                refusal.hint = more_space
+                raise refusal
+            link = capture(context, place, ["sh", "-c", _LINK, "sh", folder]).stdout if inside else b""
+            yield ScratchLocation(place, folder, host, os.fsdecode(link))
         except BaseException as error:
             if _end_guard(context, guard, folder) and isinstance(error, Exception):
                 raise shortage from error

@@ -70,7 +70,7 @@ def _without_unsupported(policy: ClusterPolicy, engine: Engine, cluster: FoundCl
         policy = replace(policy, verify=None)
     if isinstance(engine.info.capability(Capability.RECOVER), Unsupported):
         policy = replace(policy, native_verify=None)
-    saves_logs = engine.saves_logs(cluster.options)
+    saves_logs = engine.logs_by_default(cluster.options)
     policy = replace(policy, saves_logs=saves_logs, logs=policy.logs if saves_logs else None)
     if saves_logs and not (policy.logs or cluster.annotation("native-verify-schedule")):
         # A policy may cover many engines, and most such servers write no log that could be tested.

@@ -55,8 +55,9 @@ def with_evidence(tags: SnapshotTags, source: LogSource) -> SnapshotTags:
 class PieceWriter:
     """Saves the pieces of one run at `path`. `tags` are those that all of them have.
 
-    `lacks_tables` tells whether a base lacks tables of some databases. `saved` collects each new piece with
-    its snapshot, and `new_bytes` counts what no earlier piece had.
+    `lacks_tables` tells whether a base lacks tables of some databases. `require_space` raises if so many
+    more bytes must not be saved. `saved` collects each new piece with its snapshot, and `new_bytes` counts
+    what no earlier piece had.
     """
 
     context: EngineContext
@@ -65,6 +66,7 @@ class PieceWriter:
     tags: SnapshotTags
     piece_bytes: int = PIECE_BYTES
     lacks_tables: Callable[[ChainBase, Collection[str]], bool] = lambda _base, _databases: False
+    require_space: Callable[[int], None] = lambda _bytes: None
     saved: list[tuple[LogPiece, Saved]] = field(default_factory=list)
     new_bytes: int = 0
 
@@ -113,7 +115,7 @@ class PieceWriter:
     def _save_from(self, source: LogSource, start: LogPosition, last: LogPiece) -> LogPiece:
         """Save the piece from `start`, which extends or follows `last`."""
         with self._reading(source, start, last.range) as (log_range, spool):
-            is_extension = start == (last.range.file, last.range.start)
+            is_extension = (log_range.file, log_range.start) == (last.range.file, last.range.start)
             offset = last.offset if is_extension else last.end_offset
             crash = log_range.file if log_range.follows_crash else last.crash
             piece = self._with_swap(replace(last, range=log_range, offset=offset, crash=crash))
@@ -148,6 +150,7 @@ class PieceWriter:
 
     def _save(self, source: LogSource, piece: LogPiece, spool: BinaryIO) -> LogPiece:
         """Save the bytes in `spool` as the snapshot of `piece`, and return the piece as it is stored."""
+        self.require_space(piece.range.length)
         digest = hashlib.sha256()
         for chunk in _chunks(spool):
             digest.update(chunk)

@@ -23,16 +23,19 @@ from hasteward.domain.snapshots.log_histories import reachable_parts
 from hasteward.domain.snapshots.log_pieces import BreakRecord, ChainId, LogPiece
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.snapshots.tags import SnapshotTags, SnapshotType, text_tag
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.pipelines.snapshots.dump_choice import dump_filter
 from hasteward.pipelines.snapshots.ownership import read_identity
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
 from hasteward.ports.logs import LogBreak, LogSource
 from hasteward.ports.repository import Repository
+from hasteward_pitr.domain.base_backups import why_base_is_due
 from hasteward_pitr.domain.break_verdict import WayBack
 from hasteward_pitr.logs import follow_up
 from hasteward_pitr.logs.bases import FoundBase
 from hasteward_pitr.logs.pieces import PIECE_BYTES, PieceWriter, with_evidence
+from hasteward_pitr.logs.shared_disk import space_guard
 from hasteward_pitr.logs.stored import StoredLogs
 from hasteward_pitr.logs.survey import (
     ChainEnds,
@@ -97,7 +100,7 @@ class LogsResult:
     `broken` is set by the run that finds a break, and until a new chain starts. `has_crashed` means that no
     backup has followed a crash, and `has_swap` that none has followed a restore or an undo which may not
     replay; either needs a backup of `selection`. `backup` is the selection of the backup that the caller is
-    to make now.
+    to make now, and `base_due` the reason why it is to make a base backup after that.
     """
 
     member: str = ""
@@ -113,6 +116,7 @@ class LogsResult:
     dry_run: bool = False
     has_swap: bool = False
     selection: Selection = WHOLE
+    base_due: str = ""
 
 
 def save_logs(
@@ -121,11 +125,13 @@ def save_logs(
     """Save what is new in the cluster's log, or report that the log no longer continues what was saved."""
     repository.open()
     snapshots = repository.snapshots()
+    layout = engine.layout(context.options)
     stored = StoredLogs(
         chains=log_chains(snapshots, str(cluster)),
         listing=entries(snapshots, context.clock.now()),
-        wanted=dump_filter(engine.layout(context.options), cluster, None),
+        wanted=dump_filter(layout, cluster, None),
         is_whole=[snapshot.id for snapshot in snapshots] != [options.last_piece],
+        has_base_backups=layout.has_base_backups,
     )
     surveyor = LogSurveyor(engine, context, cluster, repository, stored)
     survey = surveyor.survey(options.selection, options.may_contain)
@@ -148,7 +154,8 @@ def save_logs(
         schedule=text_tag(options.schedule),
     )
     path = data_path(cluster, "logs")
-    writer = PieceWriter(context, repository, path, tags, options.piece_bytes, stored.lacks_tables)
+    guard = space_guard(repository, survey.source)
+    writer = PieceWriter(context, repository, path, tags, options.piece_bytes, stored.lacks_tables, guard)
     result = _LogRun(engine, context, cluster, options, stored, survey.server, writer, surveyor).perform(
         survey
     )
@@ -163,7 +170,11 @@ def save_logs(
 
 def _steps(survey: LogSurvey) -> tuple[Step, ...]:
     if isinstance(survey, NoChain):
-        return (_step_from(survey.first),)
+        return (
+            _step_from(survey.first)
+            if survey.first
+            else Step("make a base backup, and save the log after it"),
+        )
     if isinstance(survey, ChainEnds):
         until = format_moment(survey.chain.until)
         first = Step(f"report that the saved logs end at {until}: {survey.broken.reason}")
@@ -198,6 +209,8 @@ class _LogRun:
     def perform(self, survey: LogSurvey) -> LogsResult:
         """Do what the survey calls for."""
         if isinstance(survey, NoChain):
+            if survey.first is None:
+                return self._ask_for_first_base()
             begun = self._begin(survey.first)
             survey.first.source.require_current()
             return begun
@@ -212,6 +225,28 @@ class _LogRun:
             broken = LogBreak(refusal.message, has_data=True)
             ending = self.surveyor.ending(self.server, survey.chain, broken, survey.source)
             return self._answer_break(replace(ending, newer=survey.newer))
+
+    def _ask_for_first_base(self) -> LogsResult:
+        """Ask for the base backup of a first chain, unless the server waits for its restore."""
+        dump = self._dump_for_successor()
+        if dump is not None and not self._holds_data():
+            raise Refused(
+                "the server holds no data, but the repository has backups of another server of its name",
+                hint=Hint("if it replaces that server: ", Suggestion("restore", self.cluster.flags)),
+                code="logs.no_base",
+            )
+        return LogsResult(backup=dump, base_due="the logs have none yet")
+
+    def _dump_for_successor(self) -> Selection | None:
+        """Return the selection of a dump if only other servers have dumps. Restores find logs by them."""
+        if self.stored.dumps_of(self.server.identifiers):
+            return None
+        return self.options.selection if self.stored.timeline.backups or self.stored.chains else None
+
+    def _dumps_after(self, chain: LogChain) -> list[SnapshotEntry]:
+        """Return the server's dumps with data that were begun after the chain's end."""
+        dumps = self.stored.dumps_of(self.server.identifiers)
+        return [dump for dump in dumps if chain.precedes(dump.snapshot) and not dump.snapshot.empty]
 
     def _begin(self, first: FoundBase) -> LogsResult:
         """Start a new chain from a backup."""
@@ -252,7 +287,10 @@ class _LogRun:
         source.require_current()
         if not self.writer.saved and self._needs_renewal(chain, source, seen):
             last = self.writer.renew(source, replace(last, seen=seen))
-        return self._finish(source, last, chain.last_snapshot.id)
+        result = self._finish(source, last, chain.last_snapshot.id)
+        if self.stored.has_base_backups and not newer:
+            return replace(result, base_due=why_base_is_due(chain, last, self.context.clock.now()))
+        return result
 
     def _heal(self, chain: LogChain, source: LogSource, last: LogPiece) -> LogPiece:
         """Take back the chain's recorded breaks. The log has just been saved from its seam to its end."""
@@ -289,7 +327,9 @@ class _LogRun:
         has_new_schedule = text_tag(self.options.schedule) not in {"", chain.last_snapshot.tags.schedule}
         # The piece of an earlier release lacks the evidence that a later break needs.
         lacks_boot = not chain.last_snapshot.tags.boot and bool(with_evidence(self.writer.tags, source).boot)
-        has_news = has_new_schedule or lacks_boot or seen != chain.last.seen
+        # No piece names a dump then, and a restore would take that for newer than the logs.
+        is_passed = self.stored.has_base_backups and bool(self._dumps_after(chain))
+        has_news = has_new_schedule or lacks_boot or is_passed or seen != chain.last.seen
         return is_stale or has_news or chain.open_break is not None
 
     def _is_backup_due(self, last: LogPiece) -> bool:
@@ -321,11 +361,26 @@ class _LogRun:
             report = replace(report, until=parts[0].part.until, base=parts[0].bases[0].entry.snapshot.id)
         if survey.newer and (restarted := self._restart(survey, survey.newer, report)):
             return restarted
+        if self.stored.has_base_backups:
+            return self._ask_for_next_base(survey, report)
         may_help = survey.source is not None and not follow_up.was_in_vain(self.server, chain.last.base)
         backs_up = has_data and follow_up.holds_data(survey.live) and may_help and self._is_backup_allowed()
         self._record(survey, tries_backup=backs_up)
         selection = follow_up.base_selection(chain.named_bases, self._backups, self.options.selection)
         return LogsResult(broken=report, backup=selection if backs_up else None)
+
+    def _ask_for_next_base(self, survey: ChainEnds, report: BrokenChain) -> LogsResult:
+        """Record the break, and ask for a base backup unless that could hide saved data.
+
+        Without evidence that the server has that data, the run waits until somebody has dumped the server.
+        """
+        is_wanted = survey.verdict.has_data or bool(self._dumps_after(survey.chain))
+        is_pausing = self.options.may_back_up and not self._is_backup_allowed()
+        backs_up = is_wanted and survey.source is not None and not (is_pausing or survey.live.empty)
+        self._record(survey, tries_backup=backs_up)
+        if not backs_up:
+            return LogsResult(broken=report)
+        return LogsResult(broken=report, backup=self._dump_for_successor(), base_due="the saved logs end")
 
     def _restart(self, survey: ChainEnds, first: FoundBase, report: BrokenChain) -> LogsResult | None:
         """Start the chain that follows a break, and report the break unless an earlier run has done so."""

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 
 from hasteward.domain.recovery.timeline import Timeline
 from hasteward.domain.snapshots.gaps import UNREAD_TABLE
 from hasteward.domain.snapshots.identity import may_be_same
-from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter
+from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter, SnapshotType
 from hasteward.domain.snapshots.log_chains import LogChain, StoredBreak
 from hasteward.domain.snapshots.log_pieces import ChainBase
 from hasteward.domain.snapshots.selection import Selection
@@ -24,13 +24,15 @@ class StoredLogs:
     """The `chains` under a cluster's name and the repository's `listing`, both newest first.
 
     `wanted` matches the backups under that name. Unless the listing `is_whole`, it had only the last piece.
-    Several servers may share the name, so the methods take the identifiers of one.
+    Several servers may share the name, so the methods take the identifiers of one. For `has_base_backups` see
+    `DumpLayout`.
     """
 
     chains: Sequence[LogChain]
     listing: Sequence[SnapshotEntry]
     wanted: SnapshotFilter
     is_whole: bool
+    has_base_backups: bool = False
 
     @cached_property
     def timeline(self) -> Timeline:
@@ -60,12 +62,21 @@ class StoredLogs:
         return [chain for chain in self.chains if chain.is_of(identifiers)]
 
     def backups_of(self, identifiers: Mapping[str, str]) -> list[SnapshotEntry]:
-        """Return the server's intact backups, newest first."""
+        """Return the server's intact backups of the kind that its logs continue, newest first."""
+        if not self.has_base_backups:
+            return self.dumps_of(identifiers)
+        return self._intact(replace(self.wanted, type=SnapshotType.BASE, path=""), identifiers)
+
+    def dumps_of(self, identifiers: Mapping[str, str]) -> list[SnapshotEntry]:
+        """Return the server's intact dumps, newest first."""
+        return self._intact(self.wanted, identifiers)
+
+    def _intact(self, wanted: SnapshotFilter, identifiers: Mapping[str, str]) -> list[SnapshotEntry]:
         return [
             entry
             for entry in self.listing
             if entry.proven and not entry.damaged
-            if self.wanted.matches(entry.snapshot) and may_be_same(identifiers, entry.snapshot.identifiers)
+            if wanted.matches(entry.snapshot) and may_be_same(identifiers, entry.snapshot.identifiers)
         ]
 
     def breaks_found_on(self, identifiers: Mapping[str, str]) -> list[StoredBreak]:

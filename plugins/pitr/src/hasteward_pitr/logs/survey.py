@@ -43,10 +43,14 @@ class ServerFacts:
 
 @dataclass(frozen=True, slots=True)
 class NoChain:
-    """No logs were saved under the cluster's name yet. They can start from the backup `first`."""
+    """No logs were saved under the cluster's name yet. They can start from the backup `first`.
+
+    That is None if the run has to make a base backup for `source`.
+    """
 
     server: ServerFacts
-    first: FoundBase
+    first: FoundBase | None
+    source: LogSource
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,19 +143,21 @@ class LogSurveyor:
             first = search.first_base(source, inherits_series=ending.verdict.has_data and is_series_kept)
             return self._with_base(ending, first, search.reason)
         first = search.first_base(source)
-        if first is None:
+        if first is None and not self._stored.has_base_backups:
             raise Refused(
                 f"the logs need a backup to start from, and {search.reason or 'this server has none'}",
                 hint=Suggestion("backup", self._cluster.flags),
                 code="logs.no_base",
             )
-        return NoChain(server, first)
+        return NoChain(server, first, source)
 
     def _compare(self, server: ServerFacts, chain: LogChain, search: BaseSearch) -> ChainGoesOn | ChainEnds:
         """Compare the server's own chain with its log."""
         stored = self._stored
         source = self._source_of(chain.last.member)
         broken = _find_break(source, chain)
+        if not broken and stored.has_base_backups:
+            broken = _fork_before_base(source, chain)
         if broken:
             stored.require_whole()
         elif stored.is_whole and not chain.base_of_end(stored.listing):
@@ -237,6 +243,14 @@ def _find_break(source: LogSource, chain: LogChain) -> LogBreak | None:
     # A log that was off or filtered looks whole again. After any other break, the seam shows that it is.
     spoiling = (stored.record for stored in chain.own_breaks if stored.record.spoiled)
     return next((LogBreak(record.reason, has_data=True) for record in spoiling), None)
+
+
+def _fork_before_base(source: LogSource, chain: LogChain) -> LogBreak | None:
+    """Return a break if the server has left the saved history before the chain's newest base backup."""
+    base = chain.last.base
+    if source.sizes.get(base.position.file, 0) >= base.position.offset:
+        return None
+    return LogBreak("the server has gone another way before their last base backup", has_data=False)
 
 
 def _break_of_other_server(source: LogSource, chain: LogChain) -> LogBreak:

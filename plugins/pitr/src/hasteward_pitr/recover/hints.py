@@ -12,10 +12,11 @@ from hasteward.domain.moment import format_moment
 from hasteward.domain.recovery.request import LATEST, Holdings, Recipient, Wish
 from hasteward.domain.recovery.side_bases import selects
 from hasteward.domain.snapshots.descriptions import describe_snapshot
-from hasteward.domain.snapshots.listing import SnapshotEntry
-from hasteward.domain.snapshots.log_chains import log_chains
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
+from hasteward.domain.snapshots.log_chains import LogChain, log_chains
 from hasteward.domain.suggestion import Flags, Hint, Suggestion, with_flags
 from hasteward.pipelines.restore.existing_table import existing_table_hint
+from hasteward.pipelines.restore.run import RestoreParameters
 from hasteward.pipelines.snapshots.catalog import find_point
 from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward_pitr.port import RecoveryOptions, RecoveryTarget
@@ -66,7 +67,25 @@ def target_flags(options: RecoveryOptions) -> str:
     moment = Flags(before=target.before)
     if target.time or target.latest:
         moment = Flags(at=format_moment(target.time) if target.time else LATEST)
-    return Flags(moment, keep_server=options.keep, programs=options.scratch.programs or None)
+    programs = options.scratch.programs or None
+    return Flags(moment, keep_server=options.keep, into=options.into or None, programs=programs)
+
+
+def newer_backup_error(backup: Snapshot, logs: LogChain, request: RestoreParameters) -> Refused:
+    """Return the refusal of ``--at latest --into`` if a dump, which only a server can take, is newer."""
+    refusal = Refused(
+        f"backup {describe_snapshot(backup)} is newer than the saved logs, which end at"
+        f" {format_moment(logs.until)}",
+        hint=Hint(
+            "to restore that backup into a running server: ",
+            with_flags(request.plain_command, snapshot=backup.short_id),
+        ),
+        code="recovery.newer_backup",
+    )
+    for base in logs.base_backups[:1]:
+        command = with_flags(request.command, at=LATEST, snapshot=base.snapshot.short_id)
+        refusal.add_hint(Hint("for a data directory with the saved logs: ", command))
+    return refusal
 
 
 def _suggest_nearest_backup(

@@ -61,7 +61,7 @@ from hasteward_pitr.port import (
     RecoveryOptions,
     RecoveryTarget,
 )
-from hasteward_pitr.recover.hints import suggesting_alternatives, target_flags
+from hasteward_pitr.recover.hints import newer_backup_error, suggesting_alternatives, target_flags
 from hasteward_pitr.recover.history import ClusterHistory
 from hasteward_pitr.recover.saved_logs import SavedRoute
 
@@ -101,7 +101,7 @@ def recover(
     begun = context.clock.monotonic()
     engine.require(Capability.RECOVER)
     destination.require_offered(engine, context, request.options)
-    is_restored = bool(request.options.databases) or not asked.keep
+    is_restored = bool(request.options.databases) or not (asked.keep or asked.into)
     route = SavedRoute(
         history,
         asked.target,
@@ -113,6 +113,8 @@ def recover(
     )
     options = _with_restore(request, asked, route) if is_restored else asked
     recovery = _Recovery(history, options, route, request)
+    if asked.into and (outdated := route.point.outdated):
+        raise newer_backup_error(route.point.entry.snapshot, outdated, request)
     try:
         planned = recovery.plan()
     except Refused, Untried:
@@ -267,7 +269,10 @@ class _Recovery:
         reporter = self._history.context.reporter
         point = self._route.point
         self.passed_over = tuple(self._still_passed_over(planned))
-        lines = list(report_passed_over(reporter, self.passed_over, self._request))
+        request = self._request
+        if self._asked.into:  # What is passed over may be a dump, which only a server can take.
+            request = replace(request, command=request.plain_command)
+        lines = list(report_passed_over(reporter, self.passed_over, request))
         for warning in point.warnings:
             reporter.emit(warning)
         if self._asked.target.latest:
@@ -347,6 +352,8 @@ class _Recovery:
             held = [name for name in planned.databases or () if asked.selection.holds(name)]
             elsewhere = lacking_databases(self.passed_over, held, self._command)
             plan = _with_lacks(history, planned, replace(plan, lacks=(*plan.lacks, *elsewhere)), request)
+        elif asked.into:
+            plan = replace(plan, notes=(*plan.notes, *self._report_choice(planned)))
         if planned.last_kept:
             plan = replace(plan, notes=(self._last_kept_note(planned.last_kept, planned), *plan.notes))
         if plan.gives_up and (newer := self._newer_data_note(planned)):
@@ -380,8 +387,8 @@ class _Recovery:
                     _save_recovered, history, server=server, selection=asked.selection, tags=tags, gaps=gaps
                 )
                 snapshot, store = _save_somewhere(history, save, spare)
-            kept = server.keep() if asked.keep else None
-            if kept:
+            kept = server.keep() if asked.keep or asked.into else None
+            if kept and asked.keep:
                 context.reporter.emit(StepDone("recover", f"the server is kept as {kept.name}"))
         is_lasting = bool(snapshot) and store is history.repository
         return _ReplayResult(plan, last, snapshot, store, expires if is_lasting else None, kept)
@@ -441,7 +448,10 @@ def _complete_plan(history: ClusterHistory, plan: Plan, options: RecoveryOptions
         databases = options.selection.databases
         what = f"database {', '.join(databases)}" if databases else "its databases"
         steps.append(Step(f"dump {what} into a recovered snapshot, which expires on {expires:%Y-%m-%d}"))
-    steps.append(Step("leave the scratch server running" if options.keep else "remove the scratch server"))
+    if not options.into:
+        steps.append(
+            Step("leave the scratch server running" if options.keep else "remove the scratch server")
+        )
     plan = replace(plan, steps=tuple(steps))
     if options.restore:
         plan = _add_restore_steps(plan, options.restore)
@@ -450,7 +460,7 @@ def _complete_plan(history: ClusterHistory, plan: Plan, options: RecoveryOptions
         moment = "at the end of its logs"
     timestamp = time.timestamp() if time else None
     # `about` goes into the plan's token, which must not confirm any other recovery.
-    work = (timestamp, before, options.restore, options.selection, options.keep)
+    work = (timestamp, before, options.restore, options.selection, options.keep, options.into)
     return replace(
         plan,
         title=f"{'restore' if options.restore else 'recover'} {history.cluster} as it was {moment}",

@@ -56,9 +56,11 @@ class SavedRoute:
     @cached_property
     def point(self) -> RecoveryPoint:
         """The recovery point. It has no backup if the engine saves no logs, or none may be taken."""
-        if not self._saves_logs:
-            return _NO_LOGS
         history = self.history
+        # Without saved logs, a server's own are replayed onto a dump, or else have a backup of their own.
+        needs_dump = history.engine.logs_by_default(history.context.options)
+        if not (needs_dump or self._all_chains or (self._saves_logs and self.snapshot != LATEST)):
+            return _NO_LOGS
         holdings = Holdings(
             history.listing, self._all_chains, accepted_ids(history.snapshots), history.context.clock.now()
         )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 import re
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -18,12 +19,15 @@ from hasteward_sql.postgresql.facts.look import SYSTEM
 from hasteward_sql.postgresql.facts.release import Release
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES, NEW_PREFIX
 
+#: arguments of json_build_object for `transactions_word`
+TRANSACTIONS_FIELD = "'transactions', txid_current_snapshot()::text"
 #: `pinned` is false behind a pooler that ignores the settings which a client sends when it connects
 _FACTS_SQL = f"""
 SELECT json_build_object('version', current_setting('server_version'),
   'number', current_setting('server_version_num')::int, {LOOK_FIELDS}, 'superuser', r.rolsuper,
   'directory', CASE WHEN r.rolsuper THEN current_setting('data_directory') END,
   'tcp', inet_server_addr() IS NOT NULL, 'started', pg_postmaster_start_time(),
+  {TRANSACTIONS_FIELD},
   'scope', (SELECT setting FROM pg_settings WHERE name = 'cluster_name' AND source = 'command line'),
   'pinned', (SELECT source = 'client' FROM pg_settings WHERE name = 'array_nulls'))
 FROM pg_roles r WHERE r.rolname = current_user
@@ -60,6 +64,8 @@ class Server:
     patroni_scope: str = ""
     #: the server as it was at the login, without its branch
     look: ServerLook = _NOT_SEEN
+    #: a word that changes whenever a transaction that writes has ended
+    transactions: str = ""
 
 
 def connect(context: EngineContext, login: Login, programs: ClientPrograms | None = None) -> Server:
@@ -96,7 +102,13 @@ def connect(context: EngineContext, login: Login, programs: ClientPrograms | Non
         started=str(facts["started"]),
         patroni_scope=str(facts["scope"] or ""),
         look=parse_look(login, facts),
+        transactions=transactions_word(facts),
     )
+
+
+def transactions_word(facts: Any) -> str:
+    """Return `Server.transactions` from the answer to a query with `TRANSACTIONS_FIELD`."""
+    return hashlib.sha256(facts["transactions"].encode()).hexdigest()[:16]
 
 
 def state_of(context: EngineContext, login: Login) -> tuple[bool, str]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 #: the bytes of a mebibyte
 MIB = 1024 * 1024
@@ -51,6 +51,7 @@ class Volume:
     device: str
     free: int
     mount: str
+    total: int = field(default=0, compare=False)
 
 
 def parse_df(text: str) -> tuple[Volume, ...]:
@@ -69,8 +70,9 @@ def _parse_df_line(line: str) -> Volume:
     words = line.split()
     for position in range(_COLUMNS_BEFORE_PERCENT, len(words)):
         if words[position].endswith("%"):
-            *device, _size, _used, available = words[:position]
+            *device, size, _used, available = words[:position]
             if not available.lstrip("-").isdigit():
                 break
-            return Volume(" ".join(device), free=int(available) * 1024, mount=" ".join(words[position + 1 :]))
+            mount = " ".join(words[position + 1 :])
+            return Volume(" ".join(device), int(available) * 1024, mount, int(size) * 1024)
     raise ValueError(f"df answered {line!r}")

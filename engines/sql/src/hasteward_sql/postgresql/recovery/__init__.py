@@ -1,5 +1,5 @@
 """Point-in-time recovery.
 
-`pgbackrest` recovers on a host. `history`, `live_server`, `plan` and `recovered_server` serve any kind of
-archive.
+`archives` chooses between the WAL in the repository (`saved_wal`), which `wal_source` and `base_backup` save,
+and `pgbackrest`. `history`, `live_server`, `plan` and `recovered_server` serve any kind of archive.
 """

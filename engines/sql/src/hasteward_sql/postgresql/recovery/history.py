@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
+from typing import NamedTuple
 
 from hasteward import Refused
 
@@ -47,6 +48,15 @@ class BaseBackup:
         return self.ended + timedelta(seconds=1)
 
 
+class Stretch(NamedTuple):
+    """The positions that a history has on `timeline`. The first stretch has the `parent` 0."""
+
+    timeline: int
+    parent: int
+    start: int
+    end: int
+
+
 @dataclass(frozen=True, slots=True)
 class WalHistory:
     """A server's `timeline`, and the `text` of its history file; "" if it has none."""
@@ -54,6 +64,12 @@ class WalHistory:
     timeline: int
     text: str
     segment_size: int
+
+    @classmethod
+    def of_stretches(cls, stretches: Sequence[Stretch], segment_size: int) -> WalHistory:
+        """Return the history that consists of these stretches, oldest first."""
+        lines = (f"{each.timeline}\t{format_lsn(each.end)}\tsaved by hasteward\n" for each in stretches[:-1])
+        return cls(stretches[-1].timeline, "".join(lines), segment_size)
 
     @property
     def file(self) -> str:
@@ -66,6 +82,20 @@ class WalHistory:
         # A line reads: "1  0/3000158  no recovery target specified"
         entries = re.findall(r"(?m)^(\d+)\s+(\w+/\w+)", self.text)
         return [(int(timeline), parse_lsn(lsn)) for timeline, lsn in entries]
+
+    def stretches(self, end: int) -> list[Stretch]:
+        """Return the timelines on which the WAL up to `end` was written, oldest first."""
+        spans = []
+        timeline = self.timeline
+        for parent, fork in reversed(self.forks):
+            if fork < end:
+                spans.append((timeline, fork, end))
+                end = fork
+            timeline = parent
+        stretches = [Stretch(timeline, 0, 0, end)]
+        for child, start, stop in reversed(spans):
+            stretches.append(Stretch(child, stretches[-1].timeline, start, stop))
+        return stretches
 
     def timeline_at(self, position: int) -> int:
         """Return the timeline on which the WAL byte at `position` was written."""

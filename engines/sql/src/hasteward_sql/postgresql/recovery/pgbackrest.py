@@ -14,7 +14,6 @@ from hasteward import (
     ClusterRef,
     EngineContext,
     HostRef,
-    KeptServer,
     LastCommit,
     PhaseStarted,
     Plan,
@@ -24,32 +23,29 @@ from hasteward import (
     RecoveryWindow,
     Refused,
     RunFailed,
-    ScratchLocation,
     Step,
     Untried,
     Warned,
     capture,
     download,
-    keep_scratch,
     like_scratch,
     require_scratch_space,
     rounded_size,
-    scratch_command,
     scratch_folder,
 )
-from hasteward_sql.postgresql.collect.client import Login, run_script
+from hasteward_sql.postgresql.collect.client import query
 from hasteward_sql.postgresql.collect.server import Server
+from hasteward_sql.postgresql.recovery.archive_end import read_stanza_end
 from hasteward_sql.postgresql.recovery.failing_archive import read_reach, require_archiver
 from hasteward_sql.postgresql.recovery.history import BaseBackup, choose_backup, format_lsn, in_utc
 from hasteward_sql.postgresql.recovery.live_server import WalState, archive_now, read_wal_state
 from hasteward_sql.postgresql.recovery.plan import with_restore
-from hasteward_sql.postgresql.recovery.recovered_server import RecoveredPostgres
-from hasteward_sql.postgresql.recovery.replay import SPARE, ReplaySetup, leave_network, read_setup, replay
+from hasteward_sql.postgresql.recovery.recovered_server import RecoveredPostgres, roll_back_prepared
+from hasteward_sql.postgresql.recovery.replay import SOURCE_FACTS, SPARE, ReplaySetup, replay, replay_setup
+from hasteward_sql.postgresql.recovery.scratch_host import check_process_1, keep_server
 from hasteward_sql.postgresql.recovery.stanza import Stanza, find_stanza, not_set_up_error
 from hasteward_sql.postgresql.recovery.wal import BATCH, OVERLAP, WalReader, archive_error
 from hasteward_sql.postgresql.restore.model import Destination
-
-_DURABLE = "ALTER SYSTEM SET fsync = on; ALTER SYSTEM SET autovacuum = on; SELECT pg_reload_conf();\n"
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,7 +60,7 @@ class ArchivedServer:
 
 
 def window(context: EngineContext, server: Server) -> RecoveryWindow:
-    """Return the period that can be recovered: from the oldest base backup until now.
+    """Return the period that can be recovered: from the oldest base backup until now, and what is archived.
 
     Raises Refused if the archiver fails, if a repository cannot be read, or if a recovery would endanger the
     live server.
@@ -73,24 +69,28 @@ def window(context: EngineContext, server: Server) -> RecoveryWindow:
         live = _read_archived_server(context, server)
     except Untried as error:
         # If the archiver fails too, the repository is not just unreadable for this user.
-        if read_wal_state(context, server.login).failing:
-            text = f"the archiver fails, and {error.message}"
+        if fault := read_wal_state(context, server.login).archiver_fault:
+            text = f"{fault}, and {error.message}"
             raise Refused(text, hint=error.hint, code="recovery.archiver") from error
         raise
     earliest = live.backups[0].earliest
     state = live.state
-    if state.failing:
+    if state.archiver_fault:
         until = in_utc(state.archived) if state.archived else "its last success"
         raise Refused(
-            f"the archiver fails, so {live.stanza} reaches only from {in_utc(earliest)} to {until}",
+            f"{state.archiver_fault}, so {live.stanza} reaches only from {in_utc(earliest)} to {until}",
             hint=live.stanza.hint("check"),
             code="recovery.archiver",
         )
     if live.stanza.unread:
         raise archive_error(f"a part of {live.stanza}", live.stanza.unread[0], live.stanza.hint("info"))
     # In a container whose process 1 is PostgreSQL, a failed recovery could restart the live server.
-    _check_process_1(context, live.host, force=False)
-    return RecoveryWindow(str(live.stanza), earliest, max(earliest, state.now))
+    check_process_1(context, live.host, force=False)
+    end = read_stanza_end(context, live.stanza, state, live.backups, server.directory)
+    latest = max(earliest, state.now)
+    return RecoveryWindow(
+        str(live.stanza), earliest, latest, archived=end.until, is_archive_on_server=end.is_on_server
+    )
 
 
 def recover(
@@ -111,7 +111,8 @@ def recover(
     live = _read_archived_server(context, server)
     live.state.require_past(options.target.time)
     backup = choose_backup(live.backups, options.target.time)
-    setup = read_setup(context, live.stanza.place, server, options.scratch)
+    source = query(context, server.login, f"SELECT {SOURCE_FACTS}")
+    setup = replay_setup(context, live.stanza.place, server.release.major, source, options.scratch)
     steps = (
         Step(
             f"restore base backup {backup.name} ({rounded_size(backup.size)}, ended"
@@ -121,7 +122,7 @@ def recover(
         Step("if the archive ends too early, commit empty transactions and switch to a new WAL segment"),
         Step("replay the WAL in an isolated server, up to the last commit of that moment"),
     )
-    notes = _check_process_1(context, live.host, force=options.force)
+    notes = check_process_1(context, live.host, force=options.force)
     plan = Plan(f"recover {cluster}", steps, notes=tuple(notes))
     plan = with_restore(context, destination_of(cluster, server), plan, options)
     require_scratch_space(context, _space_needed(live, backup), beside=live.host, user=live.stanza.owner)
@@ -156,24 +157,6 @@ def _check_archiver(
         return f"the archiver fails, and {reach}: {hint}"
     require_archiver(context, live.server.login, reach, earliest=live.backups[0].earliest, hint=hint)
     return "the archiver has failed, and works again"
-
-
-def _check_process_1(context: EngineContext, host: HostRef, *, force: bool) -> list[str]:
-    """Raise Refused if the live server is process 1 of its container; with `force`, return a note instead.
-
-    Process 1 inherits the scratch server and any orphaned workers of pgBackRest. PostgreSQL treats a child
-    that fails as a crashed session, and restarts.
-    """
-    if capture(context, host, ["cat", "/proc/1/comm"]).stdout.strip() not in {b"postgres", b"postmaster"}:
-        return []
-    risk = (
-        "the live server is process 1 of its container, so a recovery that fails or is interrupted can make"
-        " it end all sessions and restart"
-    )
-    if not force:
-        hint = "start the container with --init (Compose: init: true); a restore with --force risks it"
-        raise Refused(risk, hint=hint, code="scratch.process_1")
-    return [risk]
 
 
 def _read_archived_server(context: EngineContext, server: Server) -> ArchivedServer:
@@ -226,24 +209,25 @@ def _run_recovery(
     with scratch_folder(context, setup.programs, space, beside=live.host, user=stanza.owner) as location:
         wal = WalReader(context, location, stanza, history, backup)
         context.reporter.emit(PhaseStarted("recover", f"restoring base backup {backup.name}"))
-        _restore_files(wal)
+        _restore_files(wal, stanza)
         if not requested_time and backup.timeline != history.timeline:
-            _require_history_file(wal, live.server.directory)
+            _require_history_file(wal, stanza, live.server.directory)
         context.reporter.emit(PhaseStarted("recover", "reading and replaying the WAL"))
         # `archive` is called if the archive ends before `moment`. For the present, it has run already.
         last = wal.last_commit(moment, archive if requested_time else None)
         server = replay(wal, setup, last)
+        roll_back_prepared(context, server.login)
         time = last.time if last else backup.ended
         position = last.position if last else backup.stop
-        keep = partial(_keep_server, context, cluster, location, server.login)
+        keep = partial(keep_server, context, cluster, location, server.login)
         reached = LastCommit(time, format_lsn(position))
         yield RecoveredPostgres(context, server, reached, keep, for_restore=options.saves)
 
 
-def _restore_files(wal: WalReader) -> None:
+def _restore_files(wal: WalReader, stanza: Stanza) -> None:
     """Restore the base backup into the scratch folder, reporting the progress that pgBackRest prints."""
     backup = wal.backup
-    argv = wal.stanza.restore(backup, wal.location.folder)
+    argv = stanza.restore(backup, wal.location.folder)
 
     def report(printed: bytes | memoryview) -> None:
         """Report the last percentage in lines such as ``restore file PATH (8KB, 42.50%)``."""
@@ -253,10 +237,10 @@ def _restore_files(wal: WalReader) -> None:
     try:
         download(wal.context, wal.location.place, argv, report, what="pgBackRest", algorithm=Algorithm.SHA256)
     except RunFailed as error:
-        raise archive_error(f"base backup {backup.name}", error.message, wal.stanza.hint("verify")) from None
+        raise archive_error(f"base backup {backup.name}", error.message, stanza.check_hint) from None
 
 
-def _require_history_file(wal: WalReader, directory: str) -> None:
+def _require_history_file(wal: WalReader, stanza: Stanza, directory: str) -> None:
     """Raise Refused if the archive lacks the history file of the live timeline.
 
     Our replay would not notice, because it uses the copy in the live server's data `directory`. But a test of
@@ -264,20 +248,10 @@ def _require_history_file(wal: WalReader, directory: str) -> None:
     """
     name = wal.history.file
     folder = wal.location.folder
-    argv = [*wal.stanza.archive_get(folder), name, f"{folder}/{name}"]
+    argv = [*stanza.archive_get(folder), name, f"{folder}/{name}"]
     if capture(wal.context, wal.location.place, argv).exit_status:
         raise Refused(
             f"the archive lacks {name}: a recovery from it alone would end on an abandoned timeline",
-            hint=wal.stanza.hint("--no-archive-async", "archive-push", f"{directory}/pg_wal/{name}"),
+            hint=stanza.hint("--no-archive-async", "archive-push", f"{directory}/pg_wal/{name}"),
             code="recovery.timeline",
         )
-
-
-def _keep_server(
-    context: EngineContext, cluster: ClusterRef, location: ScratchLocation, login: Login
-) -> KeptServer:
-    """Let the recovered server outlive the run, durable and without network; return how to connect."""
-    run_script(context, login, _DURABLE, what="making the recovered server durable")
-    leave_network(context, location)
-    psql = ["psql", "-h", login.host, "-p", "5432", "-U", login.user, "-d", login.home]
-    return KeptServer(keep_scratch(context, cluster, location), scratch_command(location, psql))

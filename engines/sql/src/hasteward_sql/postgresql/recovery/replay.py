@@ -6,6 +6,7 @@ import re
 import shlex
 from collections.abc import Mapping
 from dataclasses import dataclass
+from typing import Any
 
 from hasteward import (
     SERVER_FUNCTIONS,
@@ -22,12 +23,12 @@ from hasteward import (
     download,
 )
 from hasteward_sql.postgresql.collect.catalog import CONFIGURATION
-from hasteward_sql.postgresql.collect.client import Login, one_line, query
+from hasteward_sql.postgresql.collect.client import Login, one_line
 from hasteward_sql.postgresql.collect.server import Server, connect
-from hasteward_sql.postgresql.facts.configuration import configuration_line
+from hasteward_sql.postgresql.facts.configuration import RECORDED_SETTINGS, configuration_line
 from hasteward_sql.postgresql.facts.outside import NO_CONNECTIONS, NO_WORKERS, scratch_settings
 from hasteward_sql.postgresql.recovery.history import format_lsn, parse_lsn
-from hasteward_sql.postgresql.recovery.recovered_server import require_on_history, roll_back_prepared
+from hasteward_sql.postgresql.recovery.recovered_server import require_on_history
 from hasteward_sql.postgresql.recovery.wal import FREE, WalCommit, WalReader, archive_error
 from hasteward_sql.postgresql.scratch import ISOLATED
 
@@ -41,19 +42,34 @@ _DEFAULT_SETTINGS = {
     "fsync": "off",
     "autovacuum": "off",
 }
-#: The bootstrap superuser is preferred, because our own role may not have existed at the recovered moment.
-_LIVE = f"""
-SELECT json_build_array((SELECT setting FROM pg_config WHERE name = 'BINDIR'), {CONFIGURATION},
+#: A server that is started with other values would drop data, or could not be followed by a standby.
+_KEPT_SETTINGS = ("track_commit_timestamp", "wal_log_hints", "wal_level")
+#: SQL for what `replay_setup` needs to know of the source. The bootstrap superuser is preferred, because our
+#: own role may not have existed at the recovered moment.
+SOURCE_FACTS = f"""json_build_array((SELECT setting FROM pg_config WHERE name = 'BINDIR'),
+ {CONFIGURATION}::jsonb || (SELECT jsonb_object_agg(name, setting) FROM pg_settings
+  WHERE name = ANY ('{{{",".join(_KEPT_SETTINGS)}}}')),
  coalesce((SELECT rolname FROM pg_roles WHERE oid = 10 AND rolcanlogin), user),
- current_setting('max_prepared_transactions')::int,
- array(SELECT name FROM pg_settings WHERE name = ANY ('{{{",".join(scratch_settings())}}}')))
-"""  # noqa: S608  constants
-_VERSIONS = 'trap : TERM; PATH=$1:$PATH; for p in postgres pg_ctl pg_waldump; do "$p" --version || exit; done'
+ current_setting('max_prepared_transactions')::int)"""  # noqa: S608  constants
+#: $1 is the major version, and the other arguments are folders. Prints the first that has the programs of
+#: that version, "" being the PATH; then what its server says in version(), and the settings that it knows.
+_PROGRAMS = r"""trap : TERM
+m=$1; shift
+for d do (
+  PATH=${d:+$d:}$PATH
+  for p in postgres pg_ctl pg_waldump; do "$p" --version | grep -qE "\) $m([^0-9]|\$)" || exit; done
+  p=$(command -v pg_ctl) && echo "${p%/*}"
+  grep -aoE "PostgreSQL $m[ -~]* on [ -~]*-bit" "$(command -v postgres)" | head -n 1 | grep . || echo
+  postgres --describe-config | cut -f 1
+) 2>/dev/null && exit; done
+exit 1"""
 #: $1 folder, $2 and $3 name and text of the history file, $4 the command that fetches WAL; the settings are
-#: on standard input. Nothing of the source's configuration stays.
+#: on standard input. The source's configuration is moved to the folder ``source``.
 _START = r"""trap 'exit 143' TERM
 set -e
 cd "$1/data"
+mkdir ../source
+mv postgresql.conf postgresql.auto.conf pg_hba.conf pg_ident.conf ../source 2>/dev/null || :
 rm -f postgresql.conf postgresql.auto.conf pg_hba.conf pg_ident.conf standby.signal tablespace_map
 cat >postgresql.conf
 echo 'local all all trust' >pg_hba.conf
@@ -69,15 +85,17 @@ head -n 1 postmaster.pid >../pid 2>/dev/null || :
 """
 # shellcheck disable=SC2086  # $s is a fixed word
 #: Waits up to a second. Prints the state, the KiB free, the segments restored, and the size of the log.
+#: PostgreSQL 13 only warns of WAL that lacks changes.
 _WATCH = f"""trap 'exit 143' TERM
 {FREE}cd "$1" || exit
 for i in 1 2 3 4 5 6 7 8 9 10; do
   s=ended; read -r p <pid && kill -0 "$p" && [ -f data/postmaster.pid ] || break
+  s=ended; ! grep -q 'generated with .*wal_level' log || break
   s=ready; ! grep -q ^ready data/postmaster.pid || break
   s=busy; sleep 0.1
 done 2>/dev/null
 echo "$s" "$(free)" "$(exec grep -c 'restored log file' log)" "$(exec wc -c <log)"
-[ $s != ended ] || grep -E 'FATAL|PANIC|ERROR|signal|invalid value|unrecognized' log | head -n 3 >&2
+[ $s != ended ] || grep -E 'FATAL|PANIC|ERROR|wal_level|signal|invalid value|unrecognized' log | head -n 3 >&2
 """
 #: $1 is the folder. The replay needed the network for the archive. The dots count as progress.
 _RESTART = (
@@ -91,72 +109,87 @@ $n pg_ctl -D "$1/data" -l "$1/log" -w -t 120 start >/dev/null 2>&1 || explain_ex
 head -n 1 postmaster.pid >../pid
 """
 )
+_PAGE_BYTES = 8192
 #: bytes that must stay free, because the live server may be on the same disk
 SPARE = 256 * 1024**2
 
 
 @dataclass(frozen=True, slots=True)
 class ReplaySetup:
-    """The folder of the server's `programs`, its `settings`, and the `superuser` to log in as."""
+    """The folder of the server's `programs`, its `settings`, and the `superuser` to log in as.
+
+    `platform` is the processor that the programs were built for, or "" if they do not say.
+    """
 
     programs: str
     settings: Mapping[str, str]
     superuser: str
+    platform: str
 
 
-def read_setup(context: EngineContext, place: HostRef, server: Server, options: DrillOptions) -> ReplaySetup:
-    """Return the programs, settings and superuser for a scratch server that replays the WAL of `server`.
+def platform_of(version: str) -> str:
+    """Return the processor in the answer of ``SELECT version()``, such as x86_64; "" if there is none."""
+    match = re.search(r" on (\w+)-", version)
+    return match[1] if match else ""
 
-    Raises InvalidInput for a setting that would break its isolation, and Untried if the programs are missing
-    or have another major version.
+
+def replay_setup(
+    context: EngineContext, place: HostRef, major: int, source: list[Any], options: DrillOptions
+) -> ReplaySetup:
+    """Return the programs, settings and superuser for a scratch server in `place` that replays WAL.
+
+    `source` is the answer to `SOURCE_FACTS`. Raises InvalidInput for a setting that would break the server's
+    isolation, and Untried if the programs are missing or have another major version.
     """
     user_settings = {name.lower(): value for name, value in options.settings}
-    major = server.release.major
     if fixed := [name for name in user_settings if name in _FIXED_SETTINGS or _RESERVED.fullmatch(name)]:
         raise InvalidInput(
             f"{', '.join(fixed)} cannot be set: the scratch server must stay isolated", code="setting.invalid"
         )
-    programs, recorded, superuser, prepared, known = query(context, server.login, _LIVE)
-    programs = options.programs or programs
-    answer = capture(context, place, ["sh", "-c", _VERSIONS, "sh", programs])
-    versions = {int(version) for version in re.findall(rb"\(PostgreSQL\) (\d+)", answer.stdout)}
-    if answer.exit_status or versions != {major}:
+    source_programs, recorded, superuser, prepared = source
+    usual = f"/usr/lib/postgresql/{major}/bin"
+    folders = [options.programs] if options.programs else [source_programs, usual, f"/usr/pgsql-{major}/bin"]
+    answer = capture(context, place, ["sh", "-c", _PROGRAMS, "sh", str(major), *folders])
+    if answer.exit_status:
         raise Untried(
-            f"{programs} in {place} lacks postgres, pg_ctl or pg_waldump of PostgreSQL {major}",
-            hint=f"--programs /usr/lib/postgresql/{major}/bin",
+            f"{folders[0]} in {place} lacks postgres, pg_ctl or pg_waldump of PostgreSQL {major}",
+            hint=f"--programs {usual}",
             code="scratch.programs",
         )
-    # `recorded` are settings of the live server. max_prepared_transactions gets a margin, because it may have
-    # been higher at the recovered moment.
-    settings = _DEFAULT_SETTINGS | recorded | {"max_prepared_transactions": str(prepared + 100)}
+    programs, version, *known = answer.stdout.decode(errors="replace").splitlines()
+    # A manifest is not trusted with other settings. max_prepared_transactions gets a margin, because it may
+    # have been higher at the recovered moment.
+    like_source = {name: recorded[name] for name in (*RECORDED_SETTINGS, *_KEPT_SETTINGS) if name in recorded}
+    settings = _DEFAULT_SETTINGS | like_source | {"max_prepared_transactions": str(prepared + 100)}
     settings |= {name: value for name, value in scratch_settings().items() if name in known}
-    return ReplaySetup(programs, settings | user_settings | _FIXED_SETTINGS, superuser)
+    return ReplaySetup(programs, settings | user_settings | _FIXED_SETTINGS, superuser, platform_of(version))
 
 
-def replay(wal: WalReader, setup: ReplaySetup, last: WalCommit | None) -> Server:
+def replay(wal: WalReader, setup: ReplaySetup, last: WalCommit | None, *, end: int | None = None) -> Server:
     """Start a server on the restored base backup, replay up to the commit `last`, and return it promoted.
 
-    If `last` is None, the replay stops at the end of the backup.
+    If `last` is None, the replay stops at the end of the backup. With `end`, it goes on to the end of the
+    WAL, which is that position: a server that takes the source's place then continues all that was saved.
     """
     context = wal.context
     place = wal.location.place
     folder = wal.location.folder
-    arguments = (folder, wal.history.file, wal.history.text, shlex.join(wal.stanza.archive_get(folder)))
-    configuration = _replay_configuration(wal, setup, last)
+    arguments = (folder, wal.history.file, wal.history.text, shlex.join(wal.archive.archive_get(folder)))
+    sockets = f"{wal.location.short_folder or folder}/run"
+    target = {"recovery_target_lsn": format_lsn(last.position)} if last else {"recovery_target": "immediate"}
+    configuration = _replay_configuration(wal, setup, target if end is None else {}, sockets)
     argv = ["env", *NO_CONNECTIONS, "sh", "-c", _START, "sh", *arguments]
     answer = capture(context, place, argv, feed=f"{configuration}\n")
     if answer.exit_status:
         raise Untried(f"the scratch server did not start: {one_line(answer.stderr)}")
-    end = last.position if last else wal.backup.stop
-    _wait_for_promotion(wal, total=end - wal.backup.start)
+    _wait_for_promotion(wal, total=(last.position if last else wal.backup.stop) - wal.backup.start)
     # These override variables in the environment that would lead psql to another server.
     variables = ("PGPORT=5432", "PGHOSTADDR=")
-    login = Login(place, setup.superuser, f"{folder}/run", variables=variables, algorithm=answer.algorithm)
+    login = Login(place, setup.superuser, sockets, variables=variables, algorithm=answer.algorithm)
     server = connect(context, login)
     if server.directory != f"{folder}/data":
         raise Untried("psql has reached another server than the scratch server", hint="unset PGSERVICE")
-    _require_target_reached(wal, server.login, last)
-    roll_back_prepared(context, server.login)
+    _require_target_reached(wal, server.login, last, end)
     return server
 
 
@@ -167,9 +200,8 @@ def leave_network(context: EngineContext, location: ScratchLocation) -> None:
     download(context, location.place, argv, lambda _: None, what=what, algorithm=Algorithm.SHA256)
 
 
-def _replay_configuration(wal: WalReader, setup: ReplaySetup, last: WalCommit | None) -> str:
-    """Return the postgresql.conf of a server that replays up to `last`, or else to the backup's end."""
-    target = {"recovery_target_lsn": format_lsn(last.position)} if last else {"recovery_target": "immediate"}
+def _replay_configuration(wal: WalReader, setup: ReplaySetup, target: Mapping[str, str], sockets: str) -> str:
+    """Return the postgresql.conf of a server that replays up to `target`, with its socket in `sockets`."""
     settings = {
         **setup.settings,
         **target,
@@ -177,19 +209,28 @@ def _replay_configuration(wal: WalReader, setup: ReplaySetup, last: WalCommit | 
         # A paused server would hold the locks of unfinished transactions.
         "recovery_target_action": "promote",
         "restore_command": "sh ../fetch %f %p",
-        "unix_socket_directories": f'"{wal.location.folder}/run"',
+        "unix_socket_directories": f'"{sockets}"',
     }
     return "\n".join(configuration_line(name, value) for name, value in settings.items())
 
 
-def _require_target_reached(wal: WalReader, login: Login, last: WalCommit | None) -> None:
-    """Raise Refused unless the replay stopped exactly at `last`, or at the backup's end if that is None.
+def _require_target_reached(wal: WalReader, login: Login, last: WalCommit | None, end: int | None) -> None:
+    """Raise Refused unless the replay has stopped exactly where `replay` has planned it.
 
-    The promoted server's history file ends with the reason for the stop, such as "after LSN 0/3000158".
+    PostgreSQL takes missing or damaged WAL for its end, and starts without an error. The promoted server's
+    history file ends with the position and the reason of the stop, such as "after LSN 0/3000158".
     """
     history = require_on_history(wal.context, login, wal.history)
     reason = history.text.strip().rpartition("\t")[2]
-    if last:
+    if end is not None:
+        _, reached = history.forks[-1]
+        reason = f"at {format_lsn(reached)} instead of {format_lsn(end)}"
+        # Only whole pages are flushed of a record that is not complete yet.
+        is_before_torn_record = end % _PAGE_BYTES == 0 and reached > (
+            last.position if last else wal.backup.stop - 1
+        )
+        is_reached = reached == end or is_before_torn_record
+    elif last:
         stop = re.fullmatch(r"after LSN (\S+)", reason)
         is_reached = stop is not None and parse_lsn(stop[1]) == last.position
     else:
@@ -197,7 +238,7 @@ def _require_target_reached(wal: WalReader, login: Login, last: WalCommit | None
     if not is_reached:
         raise Refused(
             f"the replay has not stopped at the last commit of that moment, but: {reason}",
-            hint=wal.stanza.hint("verify"),
+            hint=wal.archive.check_hint,
             code="recovery.not_reached",
         )
 
@@ -220,13 +261,13 @@ def _wait_for_promotion(wal: WalReader, total: int) -> None:
         if state == "ready":
             return
         if int(free_kib) * 1024 < SPARE:
-            raise archive_error("the replay", "No space left", wal.stanza.hint("verify"))
+            raise archive_error("the replay", "No space left", wal.archive.check_hint)
         if state == "ended":
             # up to its first segment, the server has read little but its settings
             if not int(segments or 0) or re.search(r"signal|memory|maximum number", answer.stderr):
                 hint = "--scratch-setting NAME=VALUE changes its settings"
                 raise Untried(f"the scratch server has ended: {one_line(answer.stderr)}", hint=hint)
-            raise archive_error("the archived WAL", answer.stderr, wal.stanza.hint("verify"))
+            raise archive_error("the archived WAL", answer.stderr, wal.archive.check_hint)
         if log_size != previous_log_size:
             previous_log_size = log_size
             last_progress = clock.monotonic()

@@ -60,6 +60,16 @@ class Stanza:
         """Return the pgBackRest command with the arguments `words`, for the user to paste into a shell."""
         return scratch_command(ScratchLocation(self.place, "", self.place), [*self.command, *words])
 
+    @property
+    def check_hint(self) -> str:
+        """See `Archive`."""
+        return self.hint("verify")
+
+    @property
+    def backup_hint(self) -> str:
+        """See `Archive`."""
+        return self.hint("backup")
+
     def restore(self, backup: BaseBackup, folder: str) -> list[str]:
         """Return the command that restores `backup` into the scratch `folder`, printing a line per file."""
         resets = [f"--reset-{option}" for option in _RESET]
@@ -115,9 +125,21 @@ def command_of(archive_command: str) -> list[str]:
     return [program[1], *flags]
 
 
+def archive_name(archive_command: str) -> str:
+    """Return what to call the archive that a command writes to. The command itself may hold a secret."""
+    if not _PROGRAM.search(archive_command):
+        return "the archive of its archive_command"
+    stanzas = (
+        word.removeprefix("--stanza=") for word in command_of(archive_command) if word.startswith("--stanza=")
+    )
+    return next((f"pgBackRest stanza {name}" for name in stanzas), "pgBackRest")
+
+
 def not_set_up_error(why: str, hint: str = "") -> Refused:
     """Return the refusal for a server that is not set up for point-in-time recovery."""
-    usual = "set up pgBackRest: archive_mode=on, archive_command='pgbackrest --stanza=NAME archive-push %p'"
+    usual = (
+        "save the WAL with a job that runs `hasteward backup --method logs`, or archive it with pgBackRest"
+    )
     return Refused(why, hint=hint or usual, code="recovery.off")
 
 

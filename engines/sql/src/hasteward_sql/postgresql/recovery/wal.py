@@ -7,13 +7,15 @@ its files by then. It would also follow a CREATE TABLESPACE into the directory o
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from typing import Protocol
 
 from hasteward import (
     EngineContext,
     HastewardError,
+    Hint,
     Progress,
     Question,
     Refused,
@@ -24,7 +26,7 @@ from hasteward import (
 )
 from hasteward_sql.postgresql.facts.capacity import MIB
 from hasteward_sql.postgresql.recovery.history import BaseBackup, WalHistory, format_lsn, in_utc, parse_lsn
-from hasteward_sql.postgresql.recovery.stanza import Stanza, first_error
+from hasteward_sql.postgresql.recovery.stanza import first_error
 
 #: segments that are fetched side by side
 BATCH = 4
@@ -66,6 +68,21 @@ cat "$d/commits" && read_wal "${e:-$3}" Tablespace |
 """
 
 
+class Archive(Protocol):
+    """Where a base backup and its WAL come from."""
+
+    def archive_get(self, folder: str) -> Sequence[str]:
+        """Return the command that fetches a WAL file for the scratch `folder`, given its name and a path."""
+
+    @property
+    def check_hint(self) -> str:
+        """What to do if the archive seems damaged."""
+
+    @property
+    def backup_hint(self) -> str:
+        """The command that makes a new base backup."""
+
+
 @dataclass(frozen=True, slots=True)
 class WalCommit:
     """A commit record."""
@@ -93,15 +110,15 @@ class WalReader:
 
     context: EngineContext
     location: ScratchLocation
-    stanza: Stanza
+    archive: Archive
     history: WalHistory
     backup: BaseBackup
 
-    def last_commit(self, time: datetime, archive: Callable[[], object] | None) -> WalCommit | None:
+    def last_commit(self, time: datetime, archive_now: Callable[[], object] | None) -> WalCommit | None:
         """Return the last commit up to `time`, at which the replay has to stop.
 
         Archived WAL is fetched and scanned until a later commit shows that none is missing. Returns None if
-        the base backup already has all commits up to `time`. If the archive ends too early, `archive` is
+        the base backup already has all commits up to `time`. If the archive ends too early, `archive_now` is
         called once to make the live server archive its newest WAL; if that does not help, Refused is raised.
         """
         size = self.history.segment_size
@@ -114,23 +131,32 @@ class WalReader:
             fetched, fetch_error = self._fetch_batch(next_segment)
             next_segment += fetched
             if fetched:
-                printed = self._scan(start, next_segment * size, time)
-                for kind, position, at in re.findall(r"(last|later) (\S+) (.+)", printed):
-                    commits[kind] = WalCommit(parse_lsn(position), datetime.fromisoformat(f"{at}Z"))
-                tablespaces += map(parse_lsn, re.findall(r"tablespace (\S+)", printed))
+                found, created = self._scan(start, next_segment * size, time)
+                commits |= found
+                tablespaces += created
                 self.context.reporter.emit(Progress("read WAL", next_segment * size - backup.start))
             last = commits.get("last")
             if "later" in commits:
                 return self._check_target(last, commits["later"], tablespaces)
             # The next scan starts in this batch, because a record may span two batches.
             start = max(start, next_segment * size - OVERLAP, last.position if last else 0)
-            if fetch_error and archive:
-                archive()
-                archive = None
+            if fetch_error and archive_now:
+                archive_now()
+                archive_now = None
             elif fetch_error:
                 reach = f"; the last commit before it was at {in_utc(last.time)}" if last else ""
                 what = f"WAL segment {self.history.segment(next_segment)}"
-                raise archive_error(what, fetch_error + reach, self.stanza.hint("verify"))
+                raise archive_error(what, fetch_error + reach, self.archive.check_hint)
+
+    def last_commit_before(self, end: int, time: datetime | None) -> WalCommit | None:
+        """Like `last_commit`, for WAL that lies in the scratch folder, and has every commit before `end`.
+
+        Without a `time`, all of it is replayed.
+        """
+        commits, tablespaces = self._scan(self.backup.start, end, time or datetime.max.replace(tzinfo=UTC))
+        if tablespaces and not time:
+            raise self._tablespace_error(tablespaces[0])
+        return self._check_target(commits.get("last"), commits.get("later"), tablespaces)
 
     def _fetch_batch(self, first: int) -> tuple[int, str]:
         """Fetch a batch of WAL segments in parallel, starting with the segment number `first`.
@@ -152,7 +178,7 @@ class WalReader:
                 scanned,
                 str(reserve_kib),
             )
-            argv = ["sh", "-c", _FETCH, "sh", *arguments, *self.stanza.archive_get(folder)]
+            argv = ["sh", "-c", _FETCH, "sh", *arguments, *self.archive.archive_get(folder)]
             questions.append(Question(self.location.place, argv))
         for count, answer in enumerate(capture_each(self.context, questions)):
             if isinstance(answer, HastewardError):
@@ -161,23 +187,26 @@ class WalReader:
                 return count, answer.stderr.strip() or "it is not in the archive"
         return BATCH, ""
 
-    def _scan(self, start: int, end: int, time: datetime) -> str:
-        """Run pg_waldump between two WAL positions, and return a summary of the records around `time`.
+    def _scan(self, start: int, end: int, time: datetime) -> tuple[dict[str, WalCommit], list[int]]:
+        """Run pg_waldump between two WAL positions, and return the commits around `time`.
 
-        Its lines are ``last LSN TIME`` for the last commit up to `time`, ``later LSN TIME`` for the first
-        commit after it, and ``tablespace LSN`` for each CREATE TABLESPACE before that.
+        They are the ``last`` up to `time` and the first ``later`` one, as far as there are any. Also returned
+        is the position of each CREATE TABLESPACE before that.
         """
         until = f"{time.astimezone(UTC):%Y-%m-%d %H:%M:%S.%f}"
         argv = ["sh", "-c", _SCAN, "sh", self.location.folder, format_lsn(start), format_lsn(end), until]
         answer = capture(self.context, self.location.place, argv)
         if answer.exit_status or b"failed" in answer.stdout:
-            raise archive_error(
-                "the archived WAL", answer.stderr.partition("\n")[0], self.stanza.hint("verify")
-            )
-        return answer.stdout.decode()
+            raise archive_error("the archived WAL", answer.stderr.partition("\n")[0], self.archive.check_hint)
+        printed = answer.stdout.decode()
+        commits = {
+            kind: WalCommit(parse_lsn(position), datetime.fromisoformat(f"{at}Z"))
+            for kind, position, at in re.findall(r"(last|later) (\S+) (.+)", printed)
+        }
+        return commits, [parse_lsn(position) for position in re.findall(r"tablespace (\S+)", printed)]
 
     def _check_target(
-        self, last: WalCommit | None, later: WalCommit, tablespaces: list[int]
+        self, last: WalCommit | None, later: WalCommit | None, tablespaces: list[int]
     ) -> WalCommit | None:
         """Return the commit `last` as the target of the replay, or None if the base backup contains it.
 
@@ -187,24 +216,29 @@ class WalReader:
         backup = self.backup
         timeline_at = self.history.timeline_at
         end = max(last.position if last else 0, backup.stop - 1)
-        if later.position <= end:
+        if later and later.position <= end:
             raise Refused(
                 f"backup {backup.name} has a later commit, of {in_utc(later.time)}: a clock was set back",
                 hint="give an --at before that backup, or after that commit",
                 code="recovery.outside_window",
             )
         if tablespaces and tablespaces[0] <= end:
-            raise Refused(
-                f"a tablespace was created at {format_lsn(tablespaces[0])}, after base backup {backup.name}"
-                " began; to replay that would write into the live server's directory",
-                hint="only moments before CREATE TABLESPACE, or after a newer base backup, can be recovered:"
-                f" {self.stanza.hint('backup')}",
-                code="recovery.tablespace",
-            )
-        if timeline_at(end) != timeline_at(later.position):
+            raise self._tablespace_error(tablespaces[0])
+        if later and timeline_at(end) != timeline_at(later.position):
             text = (
                 f"timeline {timeline_at(end)} was left before the next commit, of {in_utc(later.time)}: what"
                 " a former primary committed after that fork is not in the result"
             )
             self.context.reporter.emit(Warned("recovery.fork", text))
         return last if last and last.position >= backup.stop else None
+
+    def _tablespace_error(self, position: int) -> Refused:
+        return Refused(
+            f"a tablespace was created at {format_lsn(position)}, after base backup {self.backup.name}"
+            " began; to replay that would write into the live server's directory",
+            hint=Hint(
+                "only moments before CREATE TABLESPACE, or after a newer base backup, can be recovered: ",
+                self.archive.backup_hint,
+            ),
+            code="recovery.tablespace",
+        )

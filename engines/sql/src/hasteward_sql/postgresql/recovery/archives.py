@@ -1,0 +1,115 @@
+"""Chooses between a server's two archives: the WAL in the repository, and pgBackRest's."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+
+from hasteward import (
+    ClusterRef,
+    EngineContext,
+    HastewardError,
+    Hint,
+    Plan,
+    PlannedRecovery,
+    RecoveryOptions,
+    RecoveryWindow,
+    Refused,
+    RestoreSource,
+    SavedChain,
+    Selection,
+    Suggestion,
+    Untried,
+)
+from hasteward_sql.postgresql.collect.identity import live_tables
+from hasteward_sql.postgresql.collect.server import Server
+from hasteward_sql.postgresql.recovery import pgbackrest
+from hasteward_sql.postgresql.recovery.plan import with_restore
+from hasteward_sql.postgresql.recovery.saved_wal import choose_wal, continuing_wal, plan_recovery
+from hasteward_sql.postgresql.recovery.wal_pieces import TRANSACTIONS, SavedBase
+from hasteward_sql.postgresql.restore.model import Destination
+
+_OFF = "recovery.off"
+
+
+def recover(
+    context: EngineContext,
+    cluster: ClusterRef,
+    connect: Callable[[], Server],
+    options: RecoveryOptions,
+    destination_of: Callable[[ClusterRef, Server], Destination],
+) -> PlannedRecovery:
+    """Implement the hook `recover`. `destination_of` describes the live server for a restore.
+
+    The saved WAL is preferred, because it needs no live server. pgBackRest may reach further back.
+    """
+    chains = list(options.chains())
+    if not chains and options.into:
+        raise Refused(
+            "--into needs the WAL in the repository, and none is saved for that moment",
+            hint=Hint(
+                "omit --into; to save the WAL from now on: ",
+                Suggestion("backup", cluster.flags, method="logs"),
+            ),
+            code="recovery.no_saved_logs",
+        )
+    if not chains:
+        return pgbackrest.recover(context, cluster, connect(), options, destination_of)
+    server = connect() if options.restore else None
+    destination = destination_of(cluster, server) if server else None
+    if server is None and not options.only_saved:
+        with suppress(HastewardError):  # It only adds the WAL that is not saved yet.
+            server = connect()
+    try:
+        chosen = choose_wal(context, server, chains, options)
+    except Refused as refusal:
+        if server is None or options.into or options.only_saved or not chains[0].may_go_on:
+            raise
+        try:
+            return pgbackrest.recover(context, cluster, server, options, destination_of)
+        except Refused, Untried:
+            raise refusal from None
+
+    def complete(plan: Plan) -> Plan:
+        return with_restore(context, destination, plan, options) if destination else plan
+
+    return plan_recovery(context, cluster, chosen, options, complete)
+
+
+def window(context: EngineContext, server: Server, options: RecoveryOptions) -> RecoveryWindow:
+    """Return the period that can be recovered. pgBackRest comes first, so that its faults are reported."""
+    try:
+        return pgbackrest.window(context, server)
+    except Refused as refusal:
+        chain = next(iter(options.chains()), None) if refusal.code == _OFF else None
+        if chain is None:
+            raise
+    *_, oldest = chain.backups()
+    earliest = SavedBase.of(oldest.manifest, oldest.snapshot_id).backup.earliest
+    live = continuing_wal(context, server, chain)
+    source = "the saved WAL and the server's own" if live else "the saved WAL"
+    return RecoveryWindow(source, earliest, max(earliest, live.until if live else chain.until))
+
+
+def has_later_commits(
+    context: EngineContext,
+    server: Server,
+    chain: SavedChain,
+    backup: RestoreSource | None,
+    selection: Selection,
+) -> bool:
+    """Implement the hook `later_commits`. The WAL is not read, so a commit in any database counts."""
+    if backup and backup.manifest.catalog.get(TRANSACTIONS, "") == chain.ranges[-1].range.details.get(
+        TRANSACTIONS
+    ):
+        return False
+    base = next(iter(chain.backups()), None)
+    # A server of another version is a migration, for which dumps are made.
+    if base is None or SavedBase.of(base.manifest, base.snapshot_id).major != server.release.major:
+        return False
+    if continuing_wal(context, server, chain):
+        return False
+    filled = {name for name, tables in live_tables(context, server.login).items() if any(tables.values())}
+    dumped = backup.manifest.catalog.get("databases", ()) if backup else ()
+    wanted = selection.databases or [name for name in dumped if selection.holds(name)]
+    return not filled.intersection(wanted) if wanted else not filled
