@@ -15,7 +15,7 @@ ADDRESSES = frozenset({"notify", "notice_url", "ping_url", "backup_ping_url"})
 #: the commands that lead to clusters, without which nothing could be restored
 PREFIXES = frozenset({"via", "containers"})
 #: the keys of a job that are no settings
-JOB_KEYS = frozenset({"command", "clusters", "all_clusters", "repositories", "timeout"})
+JOB_KEYS = frozenset({"command", "clusters", "all_clusters", "repositories", "follow_copies", "timeout"})
 
 
 def without_secrets(

@@ -110,10 +110,9 @@ class LocalCluster:
 
     `socket` is the path at which the server listens. `is_reached` takes the options and the prefix of a
     cluster of this machine, and returns whether that cluster is this server. By default, a cluster matches if
-    it has all of `options`.
-
-    `namespace` is for a cluster with members on several machines, and MUST be the same on all of them. By
-    default the namespace is the name of this machine.
+    it has all of `options`. `namespace` is for a cluster with members on several machines, and MUST be the
+    same on all of them; by default it is this machine's name. ``config init`` offers to back up the server's
+    `config_directories`.
     """
 
     name: str
@@ -123,6 +122,7 @@ class LocalCluster:
     socket: str = ""
     is_reached: Callable[[Mapping[str, Value], tuple[str, ...]], bool] | None = None
     namespace: str = ""
+    config_directories: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

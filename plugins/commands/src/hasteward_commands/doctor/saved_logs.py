@@ -12,14 +12,16 @@ from hasteward.domain.check import Check, CheckStatus
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.moment import format_moment
 from hasteward.domain.snapshots.log_chains import LogChain, log_chains
-from hasteward.domain.suggestion import Suggestion
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.ports.logs import LogSource
 from hasteward.ports.optional import provides
 from hasteward_pitr.log_setup import LogAdvice, LogJob
 from hasteward_pitr.logs.exclusions import exclusion_error, unallowed
+from hasteward_pitr.port import RecoveryOptions
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
+    from hasteward.domain.cluster import ClusterRef
     from hasteward.ports.request import ClusterRequest, RepositoryRequest
 
 #: The server must keep its logs for so many of the job's periods, and for at least this time.
@@ -51,7 +53,29 @@ def check_settings(source: LogSource, period: timedelta = timedelta()) -> list[C
     """Return the engine's checks of a log that is saved once in each `period`."""
     if not provides(source, LogAdvice):
         return []
-    return list(source.checks(max(_LEAST_KEPT, _PERIODS * period)))
+    return list(source.checks(time_to_keep(period)))
+
+
+def time_to_keep(period: timedelta = timedelta()) -> timedelta:
+    """Return for how long a server must keep a log that is saved once in each `period`."""
+    return max(_LEAST_KEPT, _PERIODS * period)
+
+
+def other_archive(run: Execution, request: ClusterRequest) -> str:
+    """Return the working archive that the server's own tools keep of its log, or "".
+
+    Without a repository, a database that is recovered from base backups has no other recovery window.
+    """
+    engine = run.engine(request)
+    if engine.logs_by_default(request.options) or not engine.supports("recovery_window"):
+        return ""
+    try:
+        window = engine.hooks.recovery_window(
+            context=run.context(request), cluster=request.cluster, options=RecoveryOptions()
+        )
+    except HastewardError:
+        return ""  # the check of the window says why
+    return window.source if window else ""
 
 
 def check_saved_logs(
@@ -95,8 +119,11 @@ def _check_cluster(
         # In Kubernetes, a policy may save the logs to a repository that cannot be read here.
         is_on_host = request.via is not None
         if saved.was_read or is_on_host:
-            text = "the server writes logs, but no job saves them: its loss costs all writes since a backup"
-            yield Check("logs", text, remedy=_ADD_A_JOB)
+            loss = "its loss costs all writes since a backup"
+            if archive := other_archive(run, request):
+                loss = f"only {archive} has the writes since a backup"
+            remedy = Hint("to save them: ", _save_logs(request.cluster)) if is_on_host else _ADD_A_JOB
+            yield Check("logs", f"the server writes logs, but no job saves them: {loss}", remedy=remedy)
         if provides(source, LogAdvice):
             yield from source.checks(timedelta())
 
@@ -108,7 +135,22 @@ def _check_jobs(source: LogSource, jobs: Sequence[LogJob]) -> Iterator[Check]:
             text = f"job {job.name} cannot save the logs: {exclusion_error(names).message}"
             remedy = f"back up the whole server, or add to [jobs.{job.name}]: logs_may_contain = {names!r}"
             yield Check("logs", text, CheckStatus.PROBLEM, remedy)
+    if jobs and jobs[0].only_copied:
+        yield _copied_logs_check(jobs[0])
     yield from check_settings(source, min((job.period for job in jobs if job.period), default=timedelta()))
+
+
+def _copied_logs_check(job: LogJob) -> Check:
+    """Warn that the logs which outlast this machine are only as new as the last copy."""
+    text = f"{', '.join(job.only_copied)} gets the logs only with each copy, and lacks the writes since then"
+    remedy = Hint("to save them there too: ", _save_logs(job.cluster))
+    if job.follows_copies:
+        remedy = Hint("give it a section [repositories.NAME], and write that name into the copy job's `to`")
+    return Check("logs", text, CheckStatus.WARNING, remedy)
+
+
+def _save_logs(cluster: ClusterRef) -> Suggestion:
+    return Suggestion("config init", save_logs=cluster.name)
 
 
 def _read_saved_logs(

@@ -27,6 +27,13 @@ MAIL_SERVER = per_run(
     default="localhost:25",
     metavar="HOST:PORT",
 )
+SAVE_LOGS = per_run(
+    "save_logs",
+    Kind.TEXT,
+    "Change the existing file, so that a job saves this cluster's logs, also in the off-site repository.",
+    metavar="CLUSTER",
+    completes="clusters",
+)
 FROM_HOST = per_run(
     "from_host",
     Kind.TEXT,
@@ -37,9 +44,11 @@ FROM_HOST = per_run(
 
 
 def _work(inputs: Inputs) -> Work:
-    from hasteward_hosts.first_config.inputs import mail_request_of, request_of
-    from hasteward_hosts.first_config.text import first_config, mail_set
+    from hasteward_hosts.first_config.inputs import logs_request_of, mail_request_of, request_of
+    from hasteward_hosts.first_config.text import first_config, logs_set, mail_set
 
+    if inputs.settings.text("save_logs"):
+        return Work(logs_request_of(inputs), logs_set)
     if request := mail_request_of(inputs):
         return Work(request, mail_set)
     return Work(request_of(inputs), first_config)
@@ -48,15 +57,17 @@ def _work(inputs: Inputs) -> Work:
 COMMAND = Command(
     _work,
     "Writes a configuration file with the running database servers, and with nightly backup, verify, prune"
-    " and check jobs. The file is /etc/hasteward/config.toml for root and ~/.config/hasteward/config.toml"
-    " for other users, unless you give --config. Only --from-host replaces an existing file, and keeps the"
-    " old file under another name.\n\n"
+    " and check jobs, and one that saves logs. The file is /etc/hasteward/config.toml for root and"
+    " ~/.config/hasteward/config.toml for other users, unless you give --config. Only --from-host replaces an"
+    " existing file, and keeps the old file under another name. A setting of a server is changed only if you"
+    " agree at a terminal.\n\n"
     "If you give no password, a new one is saved next to the file. The repository is created if it does not"
     " exist. If it already has backups, hasteward lists the hosts that you can recover.",
     settings=(
         DIRECTORY,
         MAIL_TO,
         MAIL_SERVER,
+        SAVE_LOGS,
         FROM_HOST,
         ORIGINAL_IS_GONE,
         YES,
@@ -67,7 +78,7 @@ COMMAND = Command(
     exit_codes={
         **STORE_CODES,
         ExitCode.NO_REPOSITORY: "with --from-host: there is no repository",
-        ExitCode.REFUSED: "the configuration of another host was not confirmed",
+        ExitCode.REFUSED: "the configuration of another host was not confirmed, or --save-logs cannot work",
         ExitCode.INVALID: "a value is invalid, the file exists, or nothing was found to back up",
         ExitCode.PARTIAL: "the configuration was written, but a cluster cannot be backed up or restored yet",
     },

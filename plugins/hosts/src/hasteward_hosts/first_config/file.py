@@ -39,7 +39,9 @@ _LOGS = f"""
 [jobs.logs]
 command = "backup"
 method = "logs"
-schedule = "{LOGS_SCHEDULE}\""""
+schedule = "{LOGS_SCHEDULE}"
+# Once a copy job takes the backups off site, the logs go there as well.
+follow_copies = true"""
 _VERIFY = """
 # Restore test: loads each backup into a scratch server below TMPDIR, and compares the data.
 [jobs.verify]"""
@@ -79,12 +81,13 @@ def text_of(
     *,
     append_only: bool = False,
     logs: Sequence[LogOffer] = (),
+    spare: Sequence[tuple[ClusterRequest, str]] = (),
 ) -> str:
     """Return a first configuration file: the repository's `values`, default jobs, and the clusters.
 
     Each cluster comes with the comment for its table. `mail` is the URL to notify, and `containers` a program
     such as docker; both may be "". An `append_only` repository gets no prune job. The log job covers the
-    clusters in `logs` that have no problem.
+    clusters in `logs` that have no problem. The tables of the `spare` clusters are commented out.
     """
     lines = ["# Keep a copy of the password elsewhere: without it, no backup can be read."]
     lines += assignments(values)
@@ -97,18 +100,28 @@ def text_of(
     lines.append(_SCHEDULE)
     if logged := tuple(offer.name for offer in logs if not offer.problem):
         lines.append(_LOGS)
-        if len(logged) < len(logs):
+        if any(offer.problem or not offer.by_default for offer in logs):
             lines += assignments({"clusters": logged})
     lines += [_VERIFY, _REPLAY] if logged else [_VERIFY]
     lines += [_NO_PRUNE if append_only else _PRUNE, _CHECK]
+    for request, comment in spare:
+        lines += ["", _comment(f"{comment}; uncomment this section to back it up")]
+        lines += (f"# {line}" for line in _cluster_table(request))
     for request, comment in clusters:
-        cluster = request.cluster
-        via = shlex.join(request.via.prefix if request.via else ())
-        # the namespace is written down, so that a new name of the host does not begin a new series
-        table = {"engine": cluster.engine, "namespace": cluster.namespace, "via": via, **request.options}
-        printable = "".join(character if character.isprintable() else "?" for character in comment)
-        lines += ["", f"# {printable}", f"[clusters.{cluster.name}]", *assignments(table)]
+        lines += ["", _comment(comment), *_cluster_table(request)]
     return "\n".join(lines) + "\n"
+
+
+def _comment(text: str) -> str:
+    return "# " + "".join(character if character.isprintable() else "?" for character in text)
+
+
+def _cluster_table(request: ClusterRequest) -> list[str]:
+    cluster = request.cluster
+    via = shlex.join(request.via.prefix if request.via else ())
+    # the namespace is written down, so that a new name of the host does not begin a new series
+    table = {"engine": cluster.engine, "namespace": cluster.namespace, "via": via, **request.options}
+    return [f"[clusters.{cluster.name}]", *assignments(table)]
 
 
 def sections(document: Document) -> Iterator[tuple[str, Document]]:

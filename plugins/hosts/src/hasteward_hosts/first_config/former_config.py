@@ -88,6 +88,13 @@ class LastBackup:
         """The state that a server must have reached, if it has lost nothing that was saved."""
         return self.logs_end or DataState.of_backup(self.taken)
 
+    @property
+    def other_archive(self) -> str:
+        """Where the server also archived its log, such as "pgBackRest stanza main"; "" if that is unknown."""
+        in_logs = self.logs_chain.last.range.details.get("archive") if self.logs_chain else None
+        archive = in_logs or self.manifest.catalog.get("log_archive")
+        return archive if isinstance(archive, str) else ""
+
     def selects(self, name: str) -> bool:
         """Return whether the backup was asked to save this database or directory."""
         if name.startswith("/"):

@@ -11,6 +11,7 @@ from pathlib import Path
 from hasteward.adapters.location import backend_of, local_path
 from hasteward.adapters.passwords import from_file
 from hasteward.cli.inputs import Inputs
+from hasteward.cli.render.console import Console
 from hasteward.cli.session import Session
 from hasteward.cli.shared import REPOSITORY
 from hasteward.config import password
@@ -18,9 +19,11 @@ from hasteward.config.file import SYSTEM_FILE, ConfigFile, default_path, read
 from hasteward.config.resolve import Origin, Resolved, Settings
 from hasteward.config.setting import Value
 from hasteward.domain.errors import InvalidInput
+from hasteward.domain.suggestion import Hint, Placeholder, Suggestion
 from hasteward_hosts.first_config.notifications import HOST, mail_url
 from hasteward_hosts.first_config.recovery import known_settings
 from hasteward_hosts.first_config.request import FirstConfigRequest, SetMailRequest
+from hasteward_hosts.first_config.save_logs import SaveLogsRequest
 from hasteward_monitoring.url_probe import warn_of_notify_problems
 
 #: the backends that take their credentials from environment variables
@@ -47,6 +50,35 @@ def mail_request_of(inputs: Inputs) -> SetMailRequest | None:
     mail = _mail_url(settings)
     warn_of_notify_problems(inputs, [mail])
     return SetMailRequest(file.path, file.text, mail)
+
+
+def logs_request_of(inputs: Inputs) -> SaveLogsRequest:
+    """Return the request of --save-logs, which changes the file that other commands read."""
+    settings = inputs.settings
+    has_other_task = any(inputs.typed(name) for name in ("directory", "from_host", "mail_to"))
+    if has_other_task or settings.flag("original_is_gone"):
+        raise InvalidInput(
+            "--save-logs only changes an existing file",
+            hint="give it alone; a new file saves logs without it",
+            code="setting.conflict",
+        )
+    file = read(settings.text("config"), os.environ, known_settings(inputs.execution))
+    if file.path is None:
+        raise InvalidInput(
+            "--save-logs changes a configuration file, and there is none",
+            hint=Hint(
+                "a new one saves logs by itself: ",
+                Suggestion("config init", backups_path=Placeholder("PATH")),
+            ),
+            code="setting.missing",
+        )
+    return SaveLogsRequest(file.path, file, settings.text("save_logs"), _console(inputs))
+
+
+def _console(inputs: Inputs) -> Console | None:
+    """Return the console, if questions can be asked on it."""
+    console = inputs.console if isinstance(inputs, Session) else None
+    return console if console and console.interactive and not inputs.settings.flag("yes") else None
 
 
 def _has_repository(file: ConfigFile, location: str) -> bool:
@@ -91,7 +123,6 @@ def request_of(inputs: Inputs) -> FirstConfigRequest:
         )
     if mail := _mail_url(settings):
         warn_of_notify_problems(inputs, [mail])
-    console = inputs.console if isinstance(inputs, Session) else None
     return FirstConfigRequest(
         file,
         Inputs(opening, inputs.execution).repository(),
@@ -102,7 +133,7 @@ def request_of(inputs: Inputs) -> FirstConfigRequest:
         from_host=host,
         original_is_gone=gone,
         generated=bool(new_password) and password.highest_priority(settings, password.WAYS) is None,
-        console=console if console and console.interactive and not settings.flag("yes") else None,
+        console=_console(inputs),
         mail_server=_mail_server(settings),
     )
 

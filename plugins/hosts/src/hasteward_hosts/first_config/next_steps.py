@@ -21,6 +21,7 @@ from hasteward.config.setting import Kind
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.recovery.survival import Fate
 from hasteward.domain.suggestion import Hint, Suggestion
+from hasteward.domain.text import without_passwords
 from hasteward.domain.units import some_of
 from hasteward_hosts.first_config.file import sections
 from hasteward_hosts.first_config.former_config import LastBackup
@@ -207,4 +208,8 @@ def _missing_repository(recovery: Recovery, location: str, heading: str) -> Iter
     if folder and not os.path.lexists(folder.expanduser() / "config"):
         _kind, _, table = heading.strip('[]"').partition(".")
         create = command_for(table.strip('"') or location, (), "init")
+        # With the chunker of the repository that is left, copies between the two share their data.
+        left = recovery.repository or recovery.source.location
+        if without_passwords(left) == left:
+            create = create.with_flags(from_=left)
         yield Hint(f"the repository {location} is not here; mount it, or if it is lost: ", create)

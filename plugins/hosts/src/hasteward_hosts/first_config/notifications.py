@@ -72,8 +72,11 @@ def with_mail(text: str, url: str) -> str:
         if _OWN_URL.fullmatch(urls[index]):
             del urls[index]
     urls.append(url)
-    changed = tomlkit.dumps(document)
-    # tomlkit ends new lines with LF, also in a file from Windows
+    return with_line_ends(tomlkit.dumps(document), text)
+
+
+def with_line_ends(changed: str, text: str) -> str:
+    """Return the `changed` file with the line ends of its former `text`. tomlkit ends new lines with LF."""
     return re.sub(r"(?<!\r)\n", "\r\n", changed) if text.count("\n") == text.count("\r\n") > 0 else changed
 
 

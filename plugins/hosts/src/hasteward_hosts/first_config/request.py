@@ -8,7 +8,7 @@ from __future__ import annotations
 import getpass
 import os
 import platform
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -47,7 +47,13 @@ from hasteward_hosts.first_config.hosts import (
     named_host,
     takeover_hints,
 )
-from hasteward_hosts.first_config.log_job import LogOffer, offer_for, offer_for_container, with_options
+from hasteward_hosts.first_config.log_job import (
+    LogOffer,
+    agrees,
+    offer_for,
+    offer_for_container,
+    with_options,
+)
 from hasteward_hosts.first_config.next_steps import RecoveryData, next_steps
 from hasteward_hosts.first_config.recovery import Recovery
 from hasteward_hosts.first_config.survey import survey
@@ -74,7 +80,7 @@ class ConfiguredCluster(Result):
 class FirstConfigData(Result):
     """The new file and its `text`. `created` is False if the repository was there before. `password_file` is
     "" if the password is not in a file. `hosts` have backups in the repository; `recovery` is null unless
-    the file is that of one of them. If --mail-to has only changed an existing file, `text` is empty.
+    the file is that of one of them. If an existing file was only edited, `text` is empty.
     """
 
     file: str
@@ -95,6 +101,10 @@ class FirstConfigData(Result):
     append_only: bool = False
     #: the clusters whose kind of data has logs, and whether a job saves those
     logs: tuple[LogOffer, ...] = ()
+    #: with --save-logs, the job that saves them
+    log_job: str = ""
+    #: the directories with the servers' configuration that the file does not back up
+    unsaved_directories: tuple[str, ...] = ()
 
     @property
     def status(self) -> ExitCode:
@@ -267,7 +277,9 @@ class FirstConfigRequest:
         A cluster with a problem is written too, so that its backup fails every night and is not forgotten.
         `hosts` have backups in the repository already; they only appear in hints on how to take their place.
         """
-        discovered = self._survey(run)
+        offered = self._config_directories(run)
+        unsaved = () if offered and self._wants(run, offered) else offered
+        discovered = self._survey(run, self.directories if unsaved else (*self.directories, *offered))
         program, containers = find_program(run)
         if not (discovered or containers):
             raise InvalidInput(
@@ -278,11 +290,22 @@ class FirstConfigRequest:
                 code="config.nothing_found",
             )
         append_only = self._is_append_only(run)
-        offers = [offer_for(run, request) for request, _about in discovered]
-        offers += [offer_for_container(run, container.table) for container in containers if container.table]
+        offers = [offer_for(run, request, console=self.console) for request, _about in discovered]
+        tables = [container.table for container in containers if container.table]
+        offers += [offer_for_container(run, table, self.console) for table in tables]
         logs = tuple(filter(None, offers))
         discovered = [(with_options(request, logs), about) for request, about in discovered]
-        text = text_of(self.values, self.mail, discovered, program, append_only=append_only, logs=logs)
+        spare = self._spare_clusters(run, unsaved, {request.cluster for request, _about in discovered})
+        text_with = partial(
+            text_of,
+            mail=self.mail,
+            clusters=discovered,
+            containers=program,
+            append_only=append_only,
+            logs=logs,
+            spare=spare,
+        )
+        text = text_with(self.values)
         clusters = tuple(
             ConfiguredCluster(request.cluster.name, about, *_first_problem(run, request))
             for request, about in discovered
@@ -295,14 +318,7 @@ class FirstConfigRequest:
         shown = without_passwords(self.repository.location)
         return FirstConfigData(
             file=str(self.file),
-            text=text_of(
-                {**self.values, "backups_path": shown},
-                self.mail,
-                discovered,
-                program,
-                append_only=append_only,
-                logs=logs,
-            ),
+            text=text_with({**self.values, "backups_path": shown}),
             repository=shown,
             created=missing,
             password_file=self._password_file,
@@ -314,6 +330,7 @@ class FirstConfigRequest:
             hosts=tuple(hosts),
             append_only=append_only,
             logs=logs,
+            unsaved_directories=unsaved,
         )
 
     def _is_append_only(self, run: Execution) -> bool:
@@ -330,11 +347,33 @@ class FirstConfigRequest:
             run.recorder.detail(f"it is not known whether these credentials may prune: {error.message}")
             return False
 
-    def _survey(self, run: Execution) -> list[tuple[ClusterRequest, str]]:
+    def _config_directories(self, run: Execution) -> tuple[str, ...]:
+        """Return the directories with the servers' configuration that overlap with no --directory."""
+        found = (path for _, local in survey(run.plugins) for path in local.config_directories)
+        given = [Path(directory) for directory in self.directories]
+        return tuple(
+            path
+            for path in dict.fromkeys(found)
+            if not any(Path(path).is_relative_to(other) or other.is_relative_to(path) for other in given)
+        )
+
+    def _wants(self, run: Execution, directories: Sequence[str]) -> bool:
+        """Ask whether to back up the servers' configuration too."""
+        question = f"No database backup has the servers' configuration. Back up {', '.join(directories)} too?"
+        return self.console is not None and not run.dry_run and agrees(self.console, question)
+
+    def _spare_clusters(
+        self, run: Execution, directories: Sequence[str], taken: Collection[ClusterRef]
+    ) -> list[tuple[ClusterRequest, str]]:
+        """Return the clusters that these further `directories` would add to the `taken` ones."""
+        found = self._survey(run, (*self.directories, *directories)) if directories else []
+        return [(request, about) for request, about in found if request.cluster not in taken]
+
+    def _survey(self, run: Execution, directories: tuple[str, ...]) -> list[tuple[ClusterRequest, str]]:
         """Return a uniquely named request and a description for each server or directory found here."""
         namespace = host_name((), platform.node()) or "localhost"
         clusters: dict[str, tuple[ClusterRequest, str]] = {}
-        for engine, local in survey(run.plugins, self.directories):
+        for engine, local in survey(run.plugins, directories):
             name = table_name(local.name, clusters)
             cluster = ClusterRef(engine, local.namespace or namespace, name)
             clusters[name] = (

@@ -14,7 +14,7 @@ from hasteward.domain.backups.sizes import sizes_of
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.recovery.survival import Fate, Survival
 from hasteward.domain.snapshots.descriptions import describe_snapshot
-from hasteward.domain.suggestion import Hint, Suggestion
+from hasteward.domain.suggestion import Hint, Placeholder, Suggestion
 from hasteward.domain.text import without_passwords
 from hasteward.domain.units import some_of
 from hasteward_commands.inference.snapshots import snapshot_options
@@ -186,6 +186,16 @@ class ClusterRestores:
         )
         self._advice.commands.append(command.with_flags(**{**options, **look.narrowing}))
         self._advice.reaches.append(backup.reach)
+        if backup.logs_chain and backup.logs_chain.base_backups:
+            whole = command.with_flags(into=Placeholder("DIR"))
+            self._advice.notes.append(
+                Hint("faster, as a new data directory, with no server running: ", whole)
+            )
+        if backup.other_archive:
+            self._advice.notes.append(
+                f"the server also archived its log to {backup.other_archive}, which may have newer data; if"
+                " that has survived, see where it ends before you restore"
+            )
         if backup.fuller:
             missing = ", ".join(backup.lacks(backup.fuller))
             last = describe_snapshot(backup.fuller)

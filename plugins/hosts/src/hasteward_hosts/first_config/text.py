@@ -15,6 +15,7 @@ from hasteward_hosts.first_config.hosts import takeover_hints
 from hasteward_hosts.first_config.notifications import HOW_TO_NOTIFY
 
 if TYPE_CHECKING:
+    from hasteward_hosts.first_config.log_job import LogOffer
     from hasteward_hosts.first_config.next_steps import RecoveredCluster, RecoveryData
     from hasteward_hosts.first_config.request import FirstConfigData
 
@@ -41,6 +42,24 @@ def mail_set(data: FirstConfigData, paint: Paint) -> Iterable[str]:
     else:
         yield f"{paint.good('Set notify')} in {data.file}"
         yield _next(Suggestion("notify test"))
+
+
+def logs_set(data: FirstConfigData, paint: Paint) -> Iterable[str]:
+    """Yield the output of `config init --save-logs`."""
+    (offer,) = data.logs
+    change = f"[jobs.{data.log_job}] in {data.file} saves the logs of {offer.name}"
+    yield f"Would change the file, so that {change}" if data.dry_run else f"{paint.good('Now')} {change}"
+    yield from _offer_lines(offer)
+    if data.dry_run:
+        yield from dry_run(None, paint)
+    else:
+        yield _next(Suggestion("run", arguments=[data.log_job]))
+        yield _next(Suggestion("timer install"))
+
+
+def _offer_lines(offer: LogOffer) -> Iterable[str]:
+    yield from (f"  {option} is on: {cost}" for option, cost in offer.options)
+    yield from indented_hint(Hint.of_lines(offer.notes))
 
 
 def _next(command: str) -> str:
@@ -103,7 +122,7 @@ def _cluster_lines(cluster: RecoveredCluster, paint: Paint) -> Iterable[str]:
         else:
             yield f"Either go back to {saved}, and give up all later changes to what the restore replaces:"
     yield from map(_next, (cluster.restore, *cluster.further_restores))
-    yield from (f"  hint: {note}" for note in cluster.notes)
+    yield from (Hint("  hint: ", note) for note in cluster.notes)
     if cluster.backup:
         yield "Or keep it as it is, and give up what only the backups have, once they expire:"
         yield _next(cluster.backup)
@@ -122,6 +141,9 @@ def _new_config_lines(data: FirstConfigData, paint: Paint) -> Iterable[str]:
             yield from indented_hint(cluster.hint)
             yield f"  hint: options go into [clusters.{cluster.name}], such as secret_file for --secret-file"
     yield from _log_lines(data, paint)
+    if unsaved := ", ".join(data.unsaved_directories):
+        yield f"{paint.warn('Not backed up')}: the servers' configuration in {unsaved}"
+        yield "  hint: the file has a section for it, which is commented out"
     if data.unlabelled:
         yield f"{paint.warn('Not backed up')}, in containers without a label: {', '.join(data.unlabelled)}"
     yield from indented_hint(Hint.of_lines(takeover_hints(data.hosts)))
@@ -139,12 +161,17 @@ def _log_lines(data: FirstConfigData, paint: Paint) -> Iterable[str]:
     for offer in data.logs:
         if not offer.problem:
             yield f"The logs of {offer.name} are saved every five minutes"
-            yield from (f"  {option} is on: {cost}" for option, cost in offer.options)
-            yield from indented_hint(Hint.of_lines(offer.notes))
+            yield from _offer_lines(offer)
         elif offer.name not in unusable:
             yield f"{paint.warn(f'The logs of {offer.name} are not saved')}: {offer.problem}"
+            if offer.archive:
+                yield f"  Only {offer.archive} has the writes since the nightly backup."
+            else:
+                yield "  The backups can lack up to a day of writes, as they are made once a night."
             yield from indented_hint(offer.hint)
-            yield "  hint: `hasteward doctor` then says how to add the job that saves them"
+            yield from indented_hint(
+                Hint("once they can be saved: ", Suggestion("config init", save_logs=offer.name))
+            )
 
 
 def _next_steps(data: FirstConfigData, paint: Paint) -> Iterable[str]:

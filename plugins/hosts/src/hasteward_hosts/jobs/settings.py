@@ -55,6 +55,7 @@ JOB_SETTINGS = {
     for setting in (
         Setting("schedule", Kind.TEXT, "Cron schedule of the job."),
         Setting("all_clusters", Kind.BOOLEAN, "Work on the backups of all machines in the repository."),
+        Setting("follow_copies", Kind.BOOLEAN, "Also save the logs to where a copy job takes the backups."),
         Setting("timeout", Kind.SECONDS, "Seconds after which the job's work on one cluster is stopped."),
         Setting(
             "parallel", Kind.INTEGER, "Maximum number of clusters that the job works on at the same time."

@@ -50,6 +50,12 @@ USER_SCHEMA = (
     f" AND nspname NOT IN ('information_schema', '{AIDS_SCHEMA}')"
 )
 
+#: Names pgBackRest's archive, if the server has one. The rest of the command may hold a secret.
+_WAL_ARCHIVE = r"""
+(SELECT concat_ws(' stanza ', 'pgBackRest', substring(setting FROM '(?i)stanza[= ]+["'']?([\w.-]+)'))
+ FROM pg_settings WHERE name = 'archive_command' AND setting ~* 'pgbackrest')
+"""
+
 #: roles, tablespaces, settings and databases of the server
 GLOBALS_SQL = f"""
 SELECT json_build_object(
@@ -60,7 +66,7 @@ SELECT json_build_object(
     WHERE r.rolname !~ '^(pg_|{LOAD_ROLE_PREFIX})'),
  'superuser', (SELECT rolname FROM pg_authid WHERE oid = 10),
  'settings', (SELECT s.setconfig FROM pg_db_role_setting s WHERE s.setrole = 0 AND s.setdatabase = 0),
- 'configuration', {CONFIGURATION}, 'records', {RECORDS}, 'address', {ADDRESS},
+ 'configuration', {CONFIGURATION}, 'records', {RECORDS}, 'address', {ADDRESS}, 'archive', {_WAL_ARCHIVE},
  'keywords', array(SELECT word FROM pg_get_keywords() WHERE catcode <> 'U'),
  'memberships', (SELECT coalesce(json_agg(to_jsonb(m) || jsonb_build_object('role', g.rolname,
     'member_name', u.rolname, 'grantor_name', b.rolname) ORDER BY g.rolname, u.rolname, b.rolname), '[]')
@@ -224,6 +230,8 @@ class ServerGlobals:
     has_passwords: bool = True
     #: the settings that say where the server listens
     address: Mapping[str, str] = field(default_factory=dict)
+    #: such as "pgBackRest stanza main", if the server archives its WAL there
+    wal_archive: str = ""
 
 
 def read_globals(context: EngineContext, login: Login) -> ServerGlobals:
@@ -253,6 +261,7 @@ def read_globals(context: EngineContext, login: Login) -> ServerGlobals:
         keywords=frozenset(document.get("keywords", ())),
         has_passwords=has_passwords,
         address=document.get("address") or {},
+        wal_archive=document.get("archive") or "",
     )
 
 

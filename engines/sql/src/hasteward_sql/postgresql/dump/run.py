@@ -110,6 +110,8 @@ def write(
     catalog = catalog_entry(found, parameter_grants, entries)
     catalog["excluded"] = [*choice.excluded, *databases.gone]
     catalog["standby"] = source.in_recovery
+    if found.wal_archive:
+        catalog["log_archive"] = found.wal_archive
     _add_omissions(catalog, replace(choice, without_rows=databases.without_rows))
     return writer, catalog
 

@@ -204,6 +204,8 @@ class Catalog(TypedDict):
     without_rows: NotRequired[dict[str, list[str]]]
     #: what was not dumped because that needs a superuser; only if there is any
     unseen: NotRequired[list[str]]
+    #: such as "pgBackRest stanza main", if the server archived its WAL there; ``config init`` names it
+    log_archive: NotRequired[str]
     #: core adds this to the dump of a recovered server
     recovered: NotRequired[dict[str, Any]]
     #: Never stored. With ``--owner``, the only roles that a restore creates.

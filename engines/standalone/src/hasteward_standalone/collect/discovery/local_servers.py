@@ -36,6 +36,12 @@ _MONGO = re.compile(r"mongodb-(\d+)\.sock")
 _FIRST_REGULAR_UID = 1000
 _LOOPBACK = re.compile(r"|localhost|0\.0\.0\.0|127\.[\d.]+|::1")
 _USUAL_MYSQL = re.compile(r"((/var)?/run/(mysqld?|mariadb)|/var/lib/mysql|/tmp)/(mysqld?|mariadbd?)\.sock")
+#: where packages keep the settings of a server and its tools. MongoDB has only a file in /etc.
+_CONFIG_DIRECTORIES = {
+    DbType.POSTGRES: ("/etc/postgresql", "/etc/patroni", "/etc/pgbackrest"),
+    DbType.MARIADB: ("/etc/mysql", "/etc/my.cnf.d"),
+    DbType.MYSQL: ("/etc/mysql", "/etc/my.cnf.d"),
+}
 
 
 def survey(directories: tuple[str, ...]) -> tuple[LocalCluster, ...]:
@@ -51,15 +57,23 @@ def survey(directories: tuple[str, ...]) -> tuple[LocalCluster, ...]:
     # `is_reached` tells whether a configured cluster connects to this server.
     kinds = [server.options["db_type"] for server in servers.values()]
     for process, server in servers.items():
-        alone = kinds.count(server.options["db_type"]) == 1
+        kind = DbType(str(server.options["db_type"]))
         servers[process] = replace(
-            server, is_reached=partial(_is_reached, server, sockets[process], alone=alone)
+            server,
+            is_reached=partial(_is_reached, server, sockets[process], alone=kinds.count(kind) == 1),
+            config_directories=tuple(filter(_can_be_saved, _CONFIG_DIRECTORIES.get(kind, ()))),
         )
     files = (
         LocalCluster(path, f"The directory {path}", {"db_type": DbType.FILES.value, "path": (path,)})
         for path in directories
     )
     return (*servers.values(), *files)
+
+
+def _can_be_saved(directory: str) -> bool:
+    """Return whether the directory has files, and this user can read all of them, as a backup must."""
+    entries = [path for path in Path(directory).rglob("*") if not path.is_symlink()]
+    return bool(entries) and all(os.access(path, os.R_OK) for path in entries)
 
 
 def _is_this_machine(host: str) -> bool:

@@ -9,6 +9,7 @@ from itertools import pairwise
 
 from hasteward.cli.inputs import Inputs
 from hasteward.domain.errors import HastewardError
+from hasteward.domain.text import without_passwords
 from hasteward_hosts.jobs.config.tables import Jobs
 from hasteward_hosts.jobs.state.history import JobHistory
 from hasteward_monitoring.scheduling.schedule import Schedule
@@ -23,9 +24,10 @@ def log_jobs_of(inputs: Inputs) -> Iterator[LogJob]:
     now = inputs.execution.clock.now()
     with suppress(HastewardError):
         file = Jobs(inputs)
-        for planned in file.planned():
-            if not planned.job.saves_logs:
-                continue
+        log_jobs = [planned for planned in file.planned() if planned.job.saves_logs]
+        for planned in log_jobs:
+            saved_to = {other.repository for other in log_jobs if other.cluster == planned.cluster}
+            copies = map(without_passwords, file.copies_to(planned.clusters[0]))
             job_inputs = Inputs(planned.settings, inputs.execution)
             last = JobHistory(planned.key).last()
             with suppress(HastewardError):
@@ -37,6 +39,8 @@ def log_jobs_of(inputs: Inputs) -> Iterator[LogJob]:
                     selection=job_inputs.selection(),
                     may_contain=tuple(planned.settings.items("logs_may_contain")),
                     succeeded=last.succeeded if last else None,
+                    only_copied=tuple(name for name in copies if name not in saved_to),
+                    follows_copies=planned.job.follows_copies,
                 )
 
 

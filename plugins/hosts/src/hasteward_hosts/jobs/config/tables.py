@@ -83,6 +83,7 @@ class _JobTable:
     hook_seconds: float
     verifies_natively: bool = False
     all_clusters: bool = False
+    follows_copies: bool = False
     saves_logs: bool = False
 
     @property
@@ -227,6 +228,43 @@ class Jobs:
         for group in groups:
             for repository in repositories:
                 yield self._plan_entry(job, group, repository)
+            if job.follows_copies:
+                own = [repository.name for repository in repositories if repository]
+                for target in self._copy_targets(group[0]):
+                    if target.name not in own:
+                        yield self._plan_entry(job, group, target)
+
+    def _copy_targets(self, cluster: Table) -> list[Table]:
+        """Return the tables of the repositories to which jobs copy the cluster's backups."""
+        return [self._repositories[name] for name in self.copies_to(cluster) if name in self._repositories]
+
+    def copies_to(self, cluster: Table) -> list[str]:
+        """Return the names or locations of the repositories to which jobs copy the cluster's backups."""
+        return list(
+            dict.fromkeys(to for copy in self._copies_of(cluster) for to in copy.settings.items("to"))
+        )
+
+    def _copies_of(self, cluster: Table) -> list[PlannedJob]:
+        """Return the scheduled copy jobs that cover the cluster.
+
+        One with hooks of its own is left out: its destination, such as a USB disk, is there only meanwhile.
+        """
+        return [
+            copy
+            for copy in self._copy_jobs
+            if copy.job.schedule and not copy.job.has_paired_hooks
+            if copy.job.all_clusters or cluster.name in {table.name for table in copy.clusters}
+        ]
+
+    @cached_property
+    def _copy_jobs(self) -> list[PlannedJob]:
+        """The jobs that copy backups. An invalid job is left out: it fails by itself."""
+        copies: list[PlannedJob] = []
+        for table in self._jobs.values():
+            with suppress(HastewardError):
+                if table.text("command", table.name) == "copy":
+                    copies += self._entries_of(table)
+        return copies
 
     def _gets_log_job(self, cluster: Table, table: Table, job: _JobTable) -> bool:
         """Return whether a log job covers the cluster: its data has such logs, or the job's `table` names it.
@@ -238,7 +276,7 @@ class Jobs:
             return True
         try:
             settings = self._plan_entry(job, [cluster], repository=None).settings
-            return self._run.plugins.engine(settings.text("engine")).saves_logs(settings.options())
+            return self._run.plugins.engine(settings.text("engine")).logs_by_default(settings.options())
         except HastewardError:
             return False  # its backup job reports what is wrong with it
 
@@ -263,6 +301,9 @@ class Jobs:
         settings = resolve_job(self._catalog.settings_of(command), job.options, os.environ, self._file)
         native = command == "verify" and settings.text("verify_method") == "native"
         saves_logs = command == "backup" and settings.text("method") == "logs"
+        if job.follows_copies and not saves_logs:
+            why = "follow_copies is only for a job that saves logs"
+            raise table.wrong("follow_copies", why, "remove the line", "setting.conflict")
         if saves_logs and "schedule" not in table.values:
             every_tick = Resolved(JOB_SETTINGS["schedule"], LOGS_SCHEDULE, Origin.DEFAULT)
             job = replace(job, schedule=schedule_of(table, every_tick, self._defaults))
@@ -310,6 +351,7 @@ class Jobs:
             programs={moment: argv for moment, argv in hooks.items() if argv},
             hook_seconds=hook_settings.seconds("hook_timeout"),
             all_clusters=all_clusters,
+            follows_copies="follow_copies" in given and own.flag("follow_copies"),
         )
 
     def _clusters_of(self, job: Table) -> Sequence[Table]:
@@ -465,6 +507,12 @@ class Jobs:
                     other.key
                     for other in others
                     if (other.job.promise, other.cluster, other.repository) == wanted
+                ]
+                # In an off-site repository, the first backup arrives as a copy.
+                backups += [
+                    copy.key
+                    for copy in self._copies_of(planned.clusters[0])
+                    if planned.repository in copy.settings.items("to")
                 ]
                 if awaits_first_backup(planned.key, backups, [other.key for other in others]):
                     return AWAITS_FIRST_BACKUP
