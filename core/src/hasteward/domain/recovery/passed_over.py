@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
-from datetime import datetime
+from datetime import UTC, datetime, timedelta
 from itertools import takewhile
 
 from hasteward.domain.backups.history import by_selection, own_backups
@@ -33,6 +33,7 @@ from hasteward.domain.snapshots.descriptions import (
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter
 from hasteward.domain.snapshots.relation import NOW, Relation, is_ahead, is_same_server, relate, shows_break
 from hasteward.domain.snapshots.selection import Selection
+from hasteward.domain.suggestion import Flags
 
 #: the code of the warning that a newer backup lacks what is wanted
 OLDER_SNAPSHOT = "snapshot.older"
@@ -68,7 +69,13 @@ def before_breaks(timeline: Timeline, taken: RestorableData, until: datetime | N
             yield PassedOver(
                 "snapshot.successor", describe_succession(data.entry.snapshot, former), former, gap=gap
             )
-        if data.chain:
+        if data.chain and doubt.is_tail:
+            reason = "a former primary's logs were saved beyond the failover, and may have other commits"
+            # The logs end within the second that follows `until`.
+            end = format_moment(data.chain.until.astimezone(UTC) + timedelta(seconds=1))
+            moment = Flags(at=end, snapshot=data.entry.snapshot.short_id)
+            yield replace(passing_over(data, "recovery.fork", reason, gap=gap), moment=moment)
+        elif data.chain:
             broken = data.chain.open_break
             cause = f" ({broken.record.reason})" if broken else ""
             reason = (

@@ -100,6 +100,7 @@ class PassedOver:
     warning; what is `routine` is only a note. Accepting the id `gap`, if there is one, ends the warning.
     `databases` are set if only these are of interest, because the backup that is taken does not hold them.
     `moment` are the flags of the user's moment, if a recovery of those databases can stop there too.
+    Without `databases`, they lead to `logs_until` within a chain that goes on.
     """
 
     code: str
@@ -126,7 +127,7 @@ class PassedOver:
     def line(self, restore: str, repository: Sequence[str] = ()) -> str:
         """Return the reason, the time and the command as one line. `repository` are flags for that."""
         data = f"snapshot {describe_snapshot(self.backup)}"
-        if self.moment:
+        if self.moment and self.databases:
             data = "the same moment"
         elif self.logs_until:
             data = f"the saved logs up to {format_moment(self.logs_until)}"

@@ -61,10 +61,11 @@ class RestorableData:
 
 
 class Doubt(NamedTuple):
-    """Saved data that the data from `since` on may lack."""
+    """Saved data that the data from `since` on may lack. A tail lies within a chain that goes on."""
 
     data: RestorableData
     since: datetime
+    is_tail: bool = False
 
 
 def doubt_id(name: str) -> str:
@@ -280,7 +281,10 @@ class Timeline:
 
         Only the recent breaks of the cluster of the state that is `taken` count.
         """
-        doubts = [*self._pinned(taken)]
+        doubts = [
+            *self._pinned(taken),
+            *(tail for tail in self.tails if taken.time - tail.since < DOUBT_PERIOD),
+        ]
         for end in self.ends:
             if taken.time - _last_trace(end) < DOUBT_PERIOD:
                 doubts += self._around_break(end)
@@ -290,6 +294,12 @@ class Timeline:
             if doubt_id(doubt.data.state.name) not in self.accepted
             if not self.is_namesake(doubt.data.state.identifiers, taken)
         ]
+
+    @cached_property
+    def tails(self) -> list[Doubt]:
+        """The ends of the `LogChain.tails` that can be recovered."""
+        ends = ((self._find_end(part), since) for chain in self.chains for part, since in chain.tails())
+        return [Doubt(end, since, is_tail=True) for end, since in ends if end]
 
     def in_doubt_after(self, chain: LogChain) -> list[RestorableData]:
         """Return the backups since the end of a broken chain whose data the later backups may lack."""

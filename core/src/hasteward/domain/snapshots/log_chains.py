@@ -6,11 +6,13 @@ The logs of two servers are never joined. After a break, a new chain starts from
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from itertools import pairwise
 from typing import NamedTuple
 
+from hasteward.domain.snapshots.branch import BranchPosition
 from hasteward.domain.snapshots.damage import known_damage, shorten_id
 from hasteward.domain.snapshots.identity import may_be_same
 from hasteward.domain.snapshots.listing import SnapshotEntry, entries
@@ -140,6 +142,18 @@ class LogChain:
             parts[-1].append(stored)
             start = min(start, stored.piece.offset)
         return [replace(self, pieces=tuple(reversed(pieces))) for pieces in parts]
+
+    def tails(self) -> Iterator[tuple[LogChain, datetime]]:
+        """Yield the chain up to each end that a failover has left behind, and when it went on."""
+        pieces = self.pieces if self.base_backups else ()
+        positions = (BranchPosition.of(snapshot.tags.branch) for _, snapshot in pieces)
+        for count, (before, after) in enumerate(pairwise(positions), 1):
+            if before and after and after.has_left(before):
+                yield replace(self, pieces=pieces[:count], breaks=()), made_at(pieces[count].snapshot)
+
+    def endings(self) -> list[LogChain]:
+        """Return the `parts` and the `tails`. Later data may lack what each of them ends with."""
+        return [*self.parts(), *(tail for tail, _ in self.tails())]
 
     def pieces_to_read(self) -> list[StoredPiece]:
         """Return the pieces in the order of both their starts and ends, without those within a later one."""

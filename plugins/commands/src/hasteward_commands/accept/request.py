@@ -278,7 +278,7 @@ def _passed_over(snapshots: Sequence[Snapshot], backups: Sequence[SnapshotEntry]
         )
     clusters = {cluster_of(entry.snapshot) for entry in backups}
     for chain in log_chains(snapshots):
-        for part in chain.parts() if chain.cluster in clusters else ():
+        for part in chain.endings() if chain.cluster in clusters else ():
             gap_id = doubt_id(name_of_end(part))
             text = f"later backups may lack commits of the logs that end at {format_moment(part.until)}"
             yield BackupGap(gap_id, _BREAK, "", text, part.until, accepted=gap_id in accepted)

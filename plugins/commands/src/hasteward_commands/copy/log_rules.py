@@ -69,7 +69,7 @@ def missing_logs(
 
 def _acceptances(chain: LogChain, source: Sequence[Snapshot]) -> list[Snapshot]:
     """Return the records by which a person has said that the end of a chain is not needed."""
-    ids = {doubt_id(name_of_end(part)) for part in chain.parts()}
+    ids = {doubt_id(name_of_end(part)) for part in chain.endings()}
     return [record for record in source if record.tags.settles and ids & accepted_ids([record])]
 
 

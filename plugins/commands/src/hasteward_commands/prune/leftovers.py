@@ -114,7 +114,7 @@ def _needless_acceptances(
             gaps_by_cluster[cluster].update([branch_id(manifest), doubt_id(manifest.tags.run)])
     for chain in log_chains(snapshots):
         if chain.cluster in gaps_by_cluster:
-            gaps_by_cluster[chain.cluster].update(doubt_id(name_of_end(part)) for part in chain.parts())
+            gaps_by_cluster[chain.cluster].update(doubt_id(name_of_end(part)) for part in chain.endings())
     for record in snapshots:
         accepted = accepted_ids([record])
         cluster = record.tags.subject

@@ -27,6 +27,7 @@ from hasteward.domain.snapshots.log_histories import (
     StoredBase,
     base_at,
     log_histories,
+    reachable_parts,
 )
 from hasteward.domain.snapshots.log_pieces import LogPiece
 from hasteward.domain.snapshots.selection import Selection
@@ -145,6 +146,7 @@ class _HistoryRetention:
         pieces.add(newest.last_snapshot.id)
         for data in self.timeline.in_doubt_after(newest):
             bases.setdefault(data.entry.snapshot.id, "may be the last backup before the break in the logs")
+        self._keep_tails(pieces, bases)
         start = subtract_duration(min(self.now, newest.last_snapshot.time), f"{max(0, self.policy.logs)}d")
         state = " up to their break" if newest.open_break else ""
         for reachable in parts:
@@ -159,6 +161,19 @@ class _HistoryRetention:
             pieces.add(reachable.chain.last_snapshot.id)
             if first.base.time <= start:
                 break
+
+    def _keep_tails(self, pieces: set[str], bases: dict[str, str]) -> None:
+        """Keep the commits that a failover has left behind, as after any loss of data."""
+        own = {chain.id for chain in self.history.chains}
+        for tail in self.timeline.tails:
+            chain = tail.data.chain
+            if chain and chain.id in own and (self.now - tail.since).days < self.policy.after_loss:
+                for reachable in reachable_parts(chain, self.backups)[:1]:
+                    base, entry = reachable.bases[0]
+                    bases.setdefault(
+                        entry.snapshot.id, "starts the saved logs that a failover has left behind"
+                    )
+                    pieces.update(stored.snapshot.id for stored in reachable.pieces_from(base))
 
     def _has_expired(self, base: Snapshot | None) -> bool:
         """Return whether the logs ended long ago, and are not the last trace of the data.

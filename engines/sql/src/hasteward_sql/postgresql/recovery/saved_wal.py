@@ -184,7 +184,10 @@ def plan_recovery(
     ]
     if options.into:
         steps.append(Step("check the server, shut it down, and make its files the data directory"))
-    notes = [*_notes_on_forks(context, cluster, chosen), *check_process_1(context, host, force=options.force)]
+    notes = [
+        *_notes_on_forks(context, cluster, chosen, options),
+        *check_process_1(context, host, force=options.force),
+    ]
     plan = with_restore(Plan(f"recover {cluster}", tuple(steps), notes=tuple(notes)))
     if not options.into:
         require_scratch_space(context, _space_needed(route), beside=host)
@@ -192,18 +195,22 @@ def plan_recovery(
     return PlannedRecovery(plan, start, chosen.source.snapshot_id, chosen.saved_until)
 
 
-def _notes_on_forks(context: EngineContext, cluster: ClusterRef, chosen: ChosenWal) -> Iterator[str]:
+def _notes_on_forks(
+    context: EngineContext, cluster: ClusterRef, chosen: ChosenWal, options: RecoveryOptions
+) -> Iterator[str]:
     """Warn of the saved commits that a failover has left behind, and yield the plan's notes."""
     route = chosen.route
     newest = chosen.pieces[-1].range
     if newest.file != route.last.file:
         yield f"this moment is on {route.last.file}; the server has gone on with {newest.file} since"
+    if chosen.saved_until and (options.restore or options.into):
+        return  # A restore from the saved logs names them among all that it passes over.
     for end in abandoned_ends(chosen.pieces, route):
         text = (
             f"{end.file} was saved beyond the point at which the server left it, and may have other commits"
         )
-        if until := wal_pieces.until_of(end):
-            at = in_utc(until.replace(microsecond=0))
+        if until := wal_pieces.after_tail(end):
+            at = in_utc(until)
             text = Hint(
                 f"{text}; to look at them: ", Suggestion("restore", cluster.flags, at=at, keep_server=True)
             )

@@ -9,7 +9,7 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Mapping
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from typing import Any, NamedTuple
 
 from hasteward import LogRange, Manifest
@@ -54,6 +54,12 @@ def until_of(saved: LogRange) -> datetime | None:
     """Return the time before which the WAL up to the end of the range has every commit; None if unknown."""
     until = saved.details.get("until")
     return datetime.fromtimestamp(float(until), UTC) if until else None
+
+
+def after_tail(saved: LogRange) -> datetime | None:
+    """Return the whole second that stands for the end of a range which a failover has left behind."""
+    until = until_of(saved)
+    return until.replace(microsecond=0) + timedelta(seconds=1) if until else None
 
 
 def collations_of(saved: LogRange) -> dict[str, str]:

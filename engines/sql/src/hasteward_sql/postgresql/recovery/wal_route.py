@@ -5,11 +5,18 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from itertools import pairwise
 from typing import NamedTuple
 
 from hasteward import LogRange, Refused, SavedRange
 from hasteward_sql.postgresql.recovery.history import Stretch, WalHistory, in_utc
-from hasteward_sql.postgresql.recovery.wal_pieces import SavedBase, stretch_of, timeline_of, until_of
+from hasteward_sql.postgresql.recovery.wal_pieces import (
+    SavedBase,
+    after_tail,
+    stretch_of,
+    timeline_of,
+    until_of,
+)
 
 
 class WalPart(NamedTuple):
@@ -42,7 +49,7 @@ def find_route(pieces: Sequence[SavedRange], bases: Iterable[SavedBase], time: d
     """
     count = len(pieces)
     if time:
-        reaching = (number for number, piece in enumerate(pieces, 1) if _reaches(piece.range, time))
+        reaching = (number for number, until in enumerate(_untils(pieces), 1) if until and until >= time)
         count = next(reaching, 0)
     if time and not count:
         end = max(filter(None, (until_of(piece.range) for piece in pieces)), default=None)
@@ -62,9 +69,12 @@ def find_route(pieces: Sequence[SavedRange], bases: Iterable[SavedBase], time: d
     raise Refused("no base backup leads to that part of the saved WAL", code="recovery.no_base_backup")
 
 
-def _reaches(saved: LogRange, time: datetime) -> bool:
-    until = until_of(saved)
-    return until is not None and until >= time
+def _untils(pieces: Sequence[SavedRange]) -> Iterator[datetime | None]:
+    """Yield the time that each piece reaches. The end of a tail can be named in whole seconds."""
+    for saved, later in pairwise(piece.range for piece in pieces):
+        is_tail = later.file != saved.file and stretch_of(later).start < saved.end
+        yield after_tail(saved) if is_tail else until_of(saved)
+    yield until_of(pieces[-1].range)
 
 
 def _route_from(base: SavedBase, pieces: Sequence[SavedRange]) -> WalRoute | None:

@@ -230,8 +230,8 @@ class WalSource:
             f"the server has left {last.file} at {format_lsn(stretch.start)}, and lacks the WAL that was"
             f" saved from there to {format_lsn(last.end)}; the logs go on from the fork"
         )
-        if until := wal_pieces.until_of(last):
-            restore = Suggestion("restore", at=in_utc(until.replace(microsecond=0)), keep_server=True)
+        if until := wal_pieces.after_tail(last):
+            restore = Suggestion("restore", at=in_utc(until), keep_server=True)
             text = Hint(f"{text}; to look at the data of the former primary: ", restore)
         self.context.reporter.emit(Warned("logs.fork", text))
 
