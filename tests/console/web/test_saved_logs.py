@@ -95,6 +95,7 @@ def test_serve_exports_the_end_of_the_logs_and_a_break(site: LoggedSite) -> None
         try:
             until(lambda: has_sample('promise_broken_seconds{.*obstacle="logs.broken",promise="logs"'), serve)
             until(lambda: has_sample("logs_saved_until_timestamp{"), serve)
+            until(lambda: has_sample("recovery_point_timestamp{.*} 0.0"), serve)  # all is on this machine
         finally:
             serve.terminate()
             serve.communicate()

@@ -80,6 +80,27 @@ class Backup(hw.Result):
 
 
 @dataclass(frozen=True, slots=True)
+class StoredPlace(hw.Result):
+    """What a repository or an archive has of a cluster, as in ``get status``."""
+
+    place: str
+    form: str
+    where: str
+    until: datetime | None
+    reason: str
+
+
+@dataclass(frozen=True, slots=True)
+class PossibleLoss(hw.Result):
+    """What would be lost with a cluster's machine, as in ``get status``."""
+
+    extent: str
+    since: datetime | None
+    place: str
+    places: tuple[StoredPlace, ...]
+
+
+@dataclass(frozen=True, slots=True)
 class Protection(hw.Result):
     """The backups of a cluster. `state` is that of ``get status --fleet`` in the worst of its repositories,
     unscheduled if they are made by hand, or pending before they were read.
@@ -87,6 +108,7 @@ class Protection(hw.Result):
 
     `days` are the last 30 days in UTC, oldest first: damaged, differs, verified, proven, none or unknown.
     The saved logs have every commit before `logsUntil`, and the newest are in `logsRepository`, if known.
+    `possibleLoss` is that of ``get status``, or null if that has not judged the cluster.
     """
 
     state: str = "pending"
@@ -99,6 +121,7 @@ class Protection(hw.Result):
     last_native_verified: datetime | None = None
     logs_until: datetime | None = None
     logs_repository: str = ""
+    possible_loss: PossibleLoss | None = None
 
     @property
     def first_repository(self) -> str:
@@ -238,6 +261,18 @@ def repository(row: hw.Json, name: str) -> Repository:
     return Repository(
         name, row["location"], state, row["reason"], row["backups"], row["size"], parse_time(row["checked"])
     )
+
+
+def possible_loss(row: hw.Json) -> PossibleLoss | None:
+    """Return the possible loss in a cluster's row of ``get status``; None if it knows of no place."""
+    loss = row.get("possibleLoss")
+    if not loss or not loss["places"]:
+        return None
+    places = tuple(
+        StoredPlace(each["place"], each["form"], each["where"], parse_time(each["until"]), each["reason"])
+        for each in loss["places"]
+    )
+    return PossibleLoss(loss["extent"], parse_time(loss["since"]), loss["place"], places)
 
 
 def protection(rows: Sequence[hw.Json]) -> Protection:

@@ -357,7 +357,10 @@ class LocalSite(Site):
         native = promised.last_native_verified if promised else None
         # `get status` also knows of the runs that had nothing to save
         logs_until = parse_time(row.get("logsUntil")) or protection.logs_until
-        return replace(protection, due=due, last_native_verified=native, logs_until=logs_until)
+        loss = overview.possible_loss(row)
+        return replace(
+            protection, due=due, last_native_verified=native, logs_until=logs_until, possible_loss=loss
+        )
 
     def _unprotected(self, key: str) -> Protection:
         """Return the backup state of a cluster for which neither a backup nor a schedule was found."""

@@ -364,7 +364,11 @@ def _cluster(key: str, row: hw.Json, reasons: Sequence[Reason], today: date) -> 
     days = _parse_days(row["annotations"].get("backup-days", ""), today)
     repositories = tuple(dict.fromkeys(backup.repository for backup in _recent_backups(row["annotations"])))
     protection = replace(
-        protection, days=days, repositories=repositories, logs_until=parse_time(row["logsUntil"])
+        protection,
+        days=days,
+        repositories=repositories,
+        logs_until=parse_time(row["logsUntil"]),
+        possible_loss=overview.possible_loss(row),
     )
     health = Health(row["state"], row["reason"], parse_time(row["triaged"]))
     cluster = Cluster(

@@ -12,9 +12,10 @@ from typing import TYPE_CHECKING
 from hasteward.app.output.report import as_hasteward_error
 from hasteward.app.world import is_out_of_reach
 from hasteward.domain.check import Check, CheckStatus
-from hasteward.domain.errors import InvalidInput, Refused
+from hasteward.domain.errors import InvalidInput, Refused, Untried
 from hasteward.domain.moment import format_moment
-from hasteward_pitr.port import RecoveryOptions, RecoveryTarget
+from hasteward.domain.reading import Known, Unread
+from hasteward_pitr.port import RecoveryOptions, RecoveryTarget, RecoveryWindow
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -24,6 +25,10 @@ if TYPE_CHECKING:
     from hasteward.ports.request import ClusterRequest, RepositoryRequest
     from hasteward_pitr.recover.history import ClusterHistory
     from hasteward_pitr.recover.saved_logs import SavedRoute
+
+#: the code of the refusal if new WAL does not arrive in the archive
+ARCHIVER_FAILS = "recovery.archiver"
+_ARCHIVE_FAULTS = frozenset({ARCHIVER_FAILS, "recovery.archive"})
 
 
 @dataclass(frozen=True)
@@ -113,12 +118,15 @@ def check_window(
         is_off = refusal.code == "recovery.off"
         state = "is off" if is_off else "needs attention"
         status = CheckStatus.OK if is_off else CheckStatus.WARNING
+        if refusal.code in _ARCHIVE_FAULTS:
+            status = CheckStatus.PROBLEM
         return Check("recovery", f"point-in-time recovery {state}: {refusal.message}", status, refusal.hint)
     except Exception as failure:  # noqa: BLE001  the rest of a triage must still be reported
         error = as_hasteward_error(failure)
-        return Check(
-            "recovery", f"the recovery window is not known: {error.message}", CheckStatus.SKIPPED, error.hint
-        )
+        # Somebody has set up that archive, and nothing could be recovered from it.
+        is_problem = isinstance(error, Untried) and _keeps_archive(run, request)
+        status = CheckStatus.PROBLEM if is_problem else CheckStatus.SKIPPED
+        return Check("recovery", f"the recovery window is not known: {error.message}", status, error.hint)
     if window is None:
         return None
     # rounded inwards, so that both times can be given to --at
@@ -128,4 +136,19 @@ def check_window(
         f"point-in-time recovery from {format_moment(earliest)} to {format_moment(latest)},"
         f" by {window.source}"
     )
-    return Check("recovery", "; ".join([text, *window.notes]))
+    return Check("recovery", "; ".join([text, *_archive_notes(window), *window.notes]))
+
+
+def _keeps_archive(run: Execution, request: ClusterRequest) -> bool:
+    archives = run.engine(request).info.archives
+    return archives is not None and archives(request.options)
+
+
+def _archive_notes(window: RecoveryWindow) -> Iterable[str]:
+    """Yield what of the window would be lost with the server."""
+    if window.is_archive_on_server:
+        yield "the archive is on the server's own machine"
+    if isinstance(window.archived, Unread):
+        yield f"it is not known how much of that is archived: {window.archived.reason}"
+    elif isinstance(window.archived, Known) and window.archived.value < window.latest:
+        yield f"the commits since {format_moment(window.archived.value)} are not archived yet"

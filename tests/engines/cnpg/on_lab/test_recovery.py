@@ -210,6 +210,23 @@ def test_what_can_be_known_is_refused_in_the_plan(lab: Lab, hasteward: Tool, tmp
     assert fails(hasteward, *argv)["code"] == "recovery.not_isolated"
 
 
+def test_status_counts_only_the_archived_commits(lab: Lab, hasteward: Tool) -> None:
+    def survives_until() -> datetime:
+        (row,) = hasteward("get", "status", "-n", lab.namespace)[1]["data"]["clusters"]
+        assert row["possibleLoss"]["place"] == "the archive in barmanObjectStore"
+        return datetime.fromisoformat(row["possibleLoss"]["since"])
+
+    switch_wal(lab)
+    first, _ = commit(lab)
+    sql(lab, "SELECT pg_sleep(2)")
+    last, _ = commit(lab)
+    assert abs((survives_until() - first).total_seconds()) < 0.001
+
+    sql(lab, "SELECT pg_sleep(1)")
+    switch_wal(lab)
+    assert survives_until() > last
+
+
 @pytest.mark.long
 def test_status_reports_a_removed_archive_if_it_was_asked_for(lab: Lab, hasteward: Tool) -> None:
     def status(**annotations: str) -> tuple[list[str], list[str]]:

@@ -83,7 +83,7 @@ def test_a_backup_is_late_an_hour_after_its_time(server: Server) -> None:
     server.time.sleep(HOUR)
     assert server.status() == (20, ["backup.late"])
     cluster = {"engine": "toy", "namespace": "db", "cluster": "box", "repository": "near"}
-    assert parse_samples(server("get", "status", "-o", "prometheus").out) == [
+    assert parse_samples(server("get", "status", "-o", "prometheus").out, "hasteward_needs_attention") == [
         ("hasteward_needs_attention", cluster | {"about": "backup", "code": "backup.late"}, 1)
     ]
     assert server.status("-n", "other") == (0, [])

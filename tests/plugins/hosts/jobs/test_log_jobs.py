@@ -228,7 +228,7 @@ def test_status_shows_how_old_the_logs_are_and_a_removed_job_until_it_is_retired
         host.tick(*LOG_TIMER)
     host.clock.sleep(120)
     header, row, *_notes = host("get", "status").out.splitlines()
-    assert row[header.index("LOGS") :].strip() == "2m"
+    assert row[header.index("LOGS") :].split()[0] == "2m"
     assert row[header.index("NEXT RUN") :].startswith("backup in")
     header, row, _totals, *_notes = host("get", "status", "--fleet").out.splitlines()
     assert row[header.index("LOGS") :].strip() == "7m"

@@ -10,6 +10,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.testing import VirtualClock
 from hasteward_monitoring.scheduling.metric_families import FAMILIES, PREFIX
 from hasteward_monitoring.scheduling.metrics import Metrics
+from hasteward_monitoring.scheduling.possible_loss import LossExtent, PossibleLoss
 from hasteward_monitoring.scheduling.promise import Breach
 from hasteward_monitoring.scheduling.tasks import TaskKind
 
@@ -41,6 +42,7 @@ def everything() -> tuple[Metrics, VirtualClock]:
     metrics.triaged(PG, "unhealthy", healthy=2, total=3, at=now)
     metrics.set_times(PG, native=now - timedelta(hours=1), proven=now - timedelta(days=1))
     metrics.set_times(PG, logs_until=now)
+    metrics.would_lose(PG, PossibleLoss(LossExtent.SINCE, now))
     metrics.backup_due(PG, now - timedelta(minutes=5))
     metrics.repository("s3", ready=True, snapshots=9, size=900, deduplicated=90)
     metrics.check_ended("s3", succeeded=True, at=now)
@@ -64,6 +66,7 @@ def test_every_metric_can_be_set() -> None:
     assert {name: value for name, value in found.items() if WHERE in name} == {
         f'backup_last_success_timestamp{{{WHERE},repository="s3"}}': then,
         f"logs_saved_until_timestamp{{{WHERE}}}": then,
+        f"recovery_point_timestamp{{{WHERE}}}": then,
         f'backup_last_duration_seconds{{{WHERE},repository="s3"}}': 12.5,
         f'backup_size_bytes{{{WHERE},repository="s3"}}': 1000,
         f'backup_total{{{WHERE},repository="s3",status="success"}}': 1,

@@ -88,11 +88,11 @@ def test_status_tells_what_was_done_and_what_comes_next(shelf: Any) -> None:
     def cells(line: list[str]) -> list[str]:
         return [cell.strip() for cell in line if cell.strip()]
 
-    assert cells(header)[6:] == ["LAST BACKUP", "LAST TEST", "NEXT RUN", "REASON"]
+    assert cells(header)[6:] == ["LAST BACKUP", "LAST TEST", "NEXT RUN", "WOULD LOSE", "REASON"]
     # the clock says 03:04 on a Friday
-    assert cells(old)[6:9] == ["9h, 2d (native)", "3d", "backup in 22h"]
-    assert cells(new)[6:9] == ["-", "-", "backup in 22h"]
-    assert cells(free)[6:] == ["-", "-", "-"]
+    assert cells(old)[6:10] == ["9h, 2d (native)", "3d", "backup in 22h", "9h"]
+    assert cells(new)[6:10] == ["-", "-", "backup in 22h", "everything"]
+    assert cells(free)[6:] == ["-", "-", "-", "unknown"]
     assert "no operator has taken over db/new: " in shelf("get", "status").out
     wide = shelf("get", "status", "-o", "wide").out.splitlines()
     assert wide[0].split()[-3:] == ["POLICY", "MODE", "REASON"]

@@ -59,7 +59,8 @@ def test_logs_go_to_the_first_repository_with_the_selection_and_leave_no_traces(
         " '--schedule=*/5 * * * *' '--logs-may-contain=audit_*' --may-shrink=queue"
     )
     assert site.events("LogsSucceeded") == site.events() == []
-    assert len(site.metric("logs_saved_until_timestamp")) == 1
+    (saved_until,) = site.metric("logs_saved_until_timestamp").values()
+    assert list(site.metric("recovery_point_timestamp").values()) == [saved_until]
     names = [job["metadata"]["name"] for job in site.api.list(JOBS, NAMESPACE)]
     assert sum(name.startswith("logs") for name in names) == 1
 

@@ -57,6 +57,18 @@ def test_without_logs_only_the_intact_backups_can_be_restored() -> None:
     assert coverage.periods[0].text == "it writes no log"
 
 
+def test_what_is_not_archived_yet_is_a_period_of_its_own() -> None:
+    def of_archive(archived: Reading[datetime]) -> list[tuple[float, float, str]]:
+        coverage = covered(Server(), Known(ServerWindow(at(2), at(9), archived=archived), "the archive"))
+        return [(day(period.since), day(period.until), period.text) for period in coverage.periods]
+
+    unarchived = "the running server alone: its newest logs are not archived yet"
+    assert of_archive(Known(at(9), "")) == [(2, 9, "the archive")]
+    assert of_archive(Known(at(8), "")) == [(2, 8, "the archive"), (8, 9, unarchived)]
+    assert of_archive(Known(at(2), "")) == of_archive(Known(at(1), "")) == [(2, 9, unarchived)]
+    assert of_archive(Unread("why")) == [(2, 9, "the archive, perhaps only while the server runs")]
+
+
 def test_logs_cover_the_time_from_the_end_of_their_backup() -> None:
     server, base = logged()
     server.listing[0] = replace(base, ended=at(1.25) + SECOND / 2)

@@ -13,10 +13,12 @@ from hasteward import (
     Hint,
     Json,
     Known,
+    Reading,
     RecoveryWindow,
     Refused,
     RunFailed,
     Suggestion,
+    Unread,
     attempt,
     kubectl,
     short,
@@ -32,8 +34,8 @@ from hasteward_cnpg.facts.archive import (
     without_other_servers,
 )
 from hasteward_cnpg.facts.objects import mapping, parse_cluster
-from hasteward_cnpg.resources import BACKUPS, OBJECT_STORES, pod_of
-from hasteward_sql.postgresql import BaseBackup, WalState, in_utc, read_wal_state
+from hasteward_cnpg.resources import BACKUPS, DATA_DIRECTORY, OBJECT_STORES, pod_of
+from hasteward_sql.postgresql import BaseBackup, WalState, in_utc, read_archived_until, read_wal_state
 
 
 def require_archive(cluster: ClusterRef, body: Json) -> Archive:
@@ -124,8 +126,14 @@ def window(context: EngineContext, cluster: ClusterRef, *, monitoring: bool = Fa
             code="recovery.no_base_backup",
         )
     earliest = backups[0].earliest
+    archived: Reading[datetime] = Unread("its end is unknown without a primary")
+    if live:
+        place = login_of(primary).place
+        archived = read_archived_until(short(context), live, place=place, directory=DATA_DIRECTORY)
+    latest = live.now if live else earliest
+    period = RecoveryWindow(str(archive), earliest, latest, archived=archived, is_archive_on_server=False)
     if monitoring:
-        return RecoveryWindow(str(archive), earliest, live.now if live else earliest)
+        return period
     begins = f"{archive} begins at {in_utc(earliest)}"
     if not live:
         raise RunFailed(f"{begins}, but its end is unknown without a primary", code="recovery.window")
@@ -136,4 +144,4 @@ def window(context: EngineContext, cluster: ClusterRef, *, monitoring: bool = Fa
             hint=kubectl(f"logs {primary.name} -n {cluster.namespace} --all-containers"),
             code="recovery.archiver",
         )
-    return RecoveryWindow(str(archive), earliest, live.now)
+    return period

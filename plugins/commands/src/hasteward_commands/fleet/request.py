@@ -162,7 +162,7 @@ class Fleet:
         if reason and others:
             reason += f" ({_distinguish_series(worst.series[0].snapshot, others[0].series[0].snapshot)})"
         proven = [entry for entry in backups if entry.proven]
-        good = [entry for entry in proven if _is_good(entry, now)]
+        good = [entry for entry in proven if rules.is_good(entry, now)]
         first_day = now.date() - timedelta(days=DAYS - 1)
         data = FleetClusterData(
             cluster=cluster,
@@ -245,12 +245,6 @@ def _facts_of_all_series(assessments: Sequence[rules.SeriesAssessment]) -> Itera
                 yield replace(fact, series=rules.series_name(assessment.series[0].snapshot.selection))
             else:
                 yield fact
-
-
-def _is_good(entry: SnapshotEntry, now: datetime) -> bool:
-    """Return whether a backup has a plausible date, and no check or restore test has found a fault in it."""
-    has_fault = entry.damaged or entry.snapshot.is_rejected or rules.differs(entry)
-    return rules.has_plausible_date(entry, now) and not has_fault
 
 
 def _worst_first(row: FleetClusterRow) -> tuple[int, str, str, str]:

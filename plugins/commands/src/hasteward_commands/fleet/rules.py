@@ -102,6 +102,12 @@ def differs(entry: SnapshotEntry) -> bool:
     return entry.verdict is not None and entry.verdict.result is VerdictResult.DIFFERS
 
 
+def is_good(entry: SnapshotEntry, now: datetime) -> bool:
+    """Return whether a backup has a plausible date, and no check or restore test has found a fault in it."""
+    has_fault = entry.damaged or entry.snapshot.is_rejected or differs(entry)
+    return has_plausible_date(entry, now) and not has_fault
+
+
 def unretired(backups: Iterable[SnapshotEntry], retired: Mapping[str, datetime]) -> list[SnapshotEntry]:
     """Return the backups that no ``hasteward retire`` covers.
 

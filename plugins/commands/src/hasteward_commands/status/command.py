@@ -13,7 +13,10 @@ from hasteward.config.setting import Kind, lasting, per_run
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
+    from datetime import datetime
+
     from hasteward.cli.inputs import Inputs
+    from hasteward_commands.status.results import StatusData
 
 #: Only the flag counts: a default cluster for other commands must not narrow a monitoring check.
 _ONLY_CLUSTER = replace(
@@ -42,14 +45,21 @@ MAX_AGE = lasting(
 )
 
 
+def _timeless(data: StatusData, *, time: datetime) -> StatusData:
+    """Return the result as ``--watch`` compares it: without the times that move with the present."""
+    from hasteward_commands.status.possible_loss import PossibleLossData
+
+    rows = (replace(row, possible_loss=PossibleLossData(row.possible_loss.extent)) for row in data.clusters)
+    return replace(data, time=time, recoverable=(), clusters=tuple(rows))
+
+
 def _work(inputs: Inputs) -> Work:
     """Build the request of ``get status``: a survey of repositories with ``--fleet``, or else a triage."""
     from hasteward_commands.status.request import FleetRequest, StatusRequest
     from hasteward_commands.status.text import status
 
     text = partial(status, wide=inputs.wide)
-    # With --watch, results are compared without their time, and without the periods that end now.
-    timeless = partial(replace, time=inputs.execution.begun, recoverable=())
+    timeless = partial(_timeless, time=inputs.execution.begun)
     name = "".join(inputs.typed("cluster"))
     if inputs.settings.flag("fleet"):
         from hasteward_commands.fleet.settings import fleet_of
@@ -76,7 +86,8 @@ COMMAND = Command(
     _work,
     "Triages the clusters in the configuration file and in Kubernetes. Also looks for failed jobs, gaps,"
     " damage, low disk space, and overdue backups, restore tests and copies. Each problem comes with a"
-    " command to run next. Nothing is changed.\n\n"
+    " command to run next. WOULD LOSE is how much would be lost with a cluster's machine. Nothing is"
+    " changed.\n\n"
     "Exits with status 0 if all is well, and 20 if it finds a problem. Data without a scheduled backup is"
     " listed, but does not affect the exit status. BackupPolicies are checked even while the operator is"
     " down. Engine options come from the environment and the configuration file.",
@@ -101,7 +112,7 @@ COMMAND = Command(
     notes={
         "engine": "Only clusters of this engine.",
         "namespace": "Only clusters of this namespace.",
-        "backups_path": "With --fleet: only this repository.",
+        "backups_path": "Show what only this repository has. Without --fleet, all problems are still listed.",
         "stall_timeout": "Seconds to wait for a repository; 20 unless this flag is given.",
     },
     needs_repository=False,

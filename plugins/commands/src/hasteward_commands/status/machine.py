@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import replace
+from datetime import datetime
 
 from hasteward.app.output.results import ClusterData
 from hasteward.cli.cluster_tables import cluster_inputs, named_clusters
@@ -12,6 +13,7 @@ from hasteward.cli.inputs import Inputs
 from hasteward.config.tables import Table
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, HastewardError
+from hasteward.domain.reading import Absent
 from hasteward.domain.snapshots.tags import text_tag
 from hasteward.domain.suggestion import Flags, Hint, Suggestion
 from hasteward.domain.units import counted
@@ -25,9 +27,18 @@ from hasteward_commands.status.point_in_time import RecoveryCheck, recovery_of_n
 from hasteward_commands.status.reasons import NoteData
 from hasteward_commands.status.recoverable import RecoverableData, recoverable_of
 from hasteward_commands.status.results import ClusterStatusData
+from hasteward_commands.status.stored import machine_of, stored_in
 from hasteward_commands.verify.archive_failures import verdict_on_machine
-from hasteward_monitoring.listings import Listings, RepositoryContents, contents_of
-from hasteward_monitoring.scheduling.evidence import Evidence, Obstacle, Scheduled
+from hasteward_monitoring.listings import Listings, RepositoryContents, contents_of, repository_name
+from hasteward_monitoring.scheduling.evidence import (
+    Evidence,
+    Fact,
+    Obstacle,
+    Promised,
+    SavedLogs,
+    Scheduled,
+    Stored,
+)
 
 
 class LocalMachine:
@@ -35,7 +46,7 @@ class LocalMachine:
 
     `named` are the clusters by the names of their tables; the cluster at the top level of the file has the
     name "". Only flags filter them, as with ``--fleet``. The plugins in `unasked` are not asked for evidence.
-    `only` is the value of ``--cluster``.
+    `only` is the value of ``--cluster``, and `chosen` the repository that the flag ``--backups-path`` names.
     """
 
     def __init__(self, inputs: Inputs, *, unasked: Collection[str] = (), only: str = "") -> None:
@@ -47,6 +58,8 @@ class LocalMachine:
         self._run = inputs.execution
         self.only = only
         self._fleet = repositories_of(inputs, configured_repositories(inputs)).narrowed(only)
+        is_chosen = inputs.typed("backups_path") or inputs.settings.resolved("backups_path").by_flag
+        self._chosen_location = inputs.repository().location if is_chosen else ""
         self._inputs = inputs
         self._listings = Listings(self._run, stall_seconds(inputs))
         self._evidence = list(_broken_plugins(self._run.plugins))
@@ -123,15 +136,52 @@ class LocalMachine:
                 evidence.append(Evidence(contents.name, tuple(contents.facts(now))))
             elif contents.unread:
                 self._run.warn("repository.unread", f"{contents.name} is not evaluated: {contents.unread}")
+        evidence += self._stored(evidence, now)
         evidence += recovery_of_named(self._run, self._named_inputs, self._listings, self.note_check)
         return [item for item in evidence if isinstance(item.subject, str) or self._fleet.shows(item.subject)]
 
+    def _stored(self, evidence: Sequence[Evidence], now: datetime) -> list[Evidence]:
+        """Return what each repository has of the named clusters, and of those that `evidence` is about."""
+        plugins, repositories = self._run.plugins, list(self._repositories())
+        machines = {request.cluster: machine_of(plugins, request) for request in self.named.values()}
+        for item in evidence:
+            if isinstance(item.subject, ClusterRef):
+                machines.setdefault(item.subject, "" if item.subject in self._checks else None)
+        return [
+            Evidence(cluster, tuple(stored_in(repositories, cluster, machine, now)))
+            for cluster, machine in machines.items()
+        ]
+
+    @property
+    def chosen(self) -> str:
+        """The name of the repository that ``--backups-path`` has chosen; "" without that flag."""
+        if not self._chosen_location:
+            return ""
+        names = (contents.name for contents in self._listings if contents.location == self._chosen_location)
+        return next(names, repository_name(self._inputs.repository()))
+
+    def in_chosen_repository(self, facts: Sequence[Fact]) -> list[Fact]:
+        """Return the facts on what the `chosen` repository has; all `facts` if none is chosen."""
+        chosen = self.chosen
+        return [fact for fact in facts if not chosen or _repository_of(fact) == chosen]
+
+    @property
+    def archivers(self) -> dict[str, bool]:
+        """For the full name of each checked cluster that has a WAL archive, whether its archiver fails."""
+        checks = self._checks.items()
+        return {str(cluster): check.has_failing_archiver for cluster, check in checks if check.stored}
+
     def with_last_backup(self, row: ClusterStatusData) -> ClusterStatusData:
         """Add the times of the cluster's newest backups, from the repositories that `evidence` has read."""
-        summaries = self._summaries.get(row.cluster, ())
+        chosen = self.chosen
+        summaries = [each for each in self._summaries.get(row.cluster, ()) if chosen in {"", each.repository}]
         proven = [summary.last_proven for summary in summaries if summary.last_proven]
         verified = [summary.last_verified for summary in summaries if summary.last_verified]
-        return replace(row, last_backup=max(proven, default=None), last_verified=max(verified, default=None))
+        last_backup, last_verified = max(proven, default=None), max(verified, default=None)
+        policy = row.policy
+        if chosen and policy:
+            policy = replace(policy, last_backup=last_backup, last_verified=last_verified)
+        return replace(row, last_backup=last_backup, last_verified=last_verified, policy=policy)
 
     def note_check(self, cluster: ClusterRef, check: RecoveryCheck) -> None:
         """Remember the check of a cluster's point-in-time recovery, for `recoverable`."""
@@ -143,6 +193,10 @@ class LocalMachine:
             return ()
         now, repositories = self._run.clock.now(), list(self._repositories())
         refs = dict.fromkeys(ClusterRef(each.engine, each.namespace, each.name) for each in clusters)
+        if chosen := self.chosen:
+            repositories = [contents for contents in repositories if contents.name == chosen]
+            no_server = Absent(f"no logs in {chosen} cover it")
+            return tuple(recoverable_of(ref, repositories, no_server, now) for ref in refs)
         return tuple(
             recoverable_of(ref, repositories, self._checks.get(ref, RecoveryCheck()).window, now)
             for ref in refs
@@ -203,6 +257,19 @@ class LocalMachine:
                     continue
                 facts.append(fact)
             yield Evidence(item.subject, tuple(facts))
+
+
+def _repository_of(fact: Fact) -> str:
+    """Return the repository or archive whose newest data the fact tells; "" for other facts."""
+    match fact:
+        case Stored():
+            return fact.place
+        case SavedLogs() | Scheduled():
+            return fact.repository
+        case Promised():
+            return fact.promise.repository
+        case _:
+            return ""
 
 
 def _is_scheduled_here(contents: RepositoryContents, name: str) -> bool:

@@ -22,10 +22,11 @@ from hasteward.domain.reading import Absent, Known, Reading, Unread
 from hasteward.domain.snapshots.gaps import truncate_text
 from hasteward.domain.suggestion import Flags
 from hasteward.ports.request import Confirmation
-from hasteward_monitoring.scheduling.evidence import Evidence, PointInTime
+from hasteward_monitoring.scheduling.evidence import Evidence, Fact, PointInTime, Stored, StoredAs
+from hasteward_monitoring.scheduling.point_in_time import NO_BASE
 from hasteward_pitr.domain.coverage import ServerWindow
-from hasteward_pitr.port import RecoveryOptions
-from hasteward_pitr.queries import untargeted_options
+from hasteward_pitr.port import RecoveryOptions, RecoveryWindow
+from hasteward_pitr.queries import ARCHIVER_FAILS, untargeted_options
 
 if TYPE_CHECKING:
     from hasteward.app.world import World
@@ -42,6 +43,7 @@ WANTED = "point-in-time"
 #: the annotation in which the operator publishes its last `RecoveryCheck`, as JSON
 PUBLISHED = "last-recovery-check"
 _OFF = "recovery.off"
+_UNPUBLISHED = frozenset({"window", "archive"})
 _CHECK_SECONDS = 60
 _MAX_TEXT_BYTES = 600
 _UNCHECKED = Unread("the server's own logs were not checked")
@@ -56,7 +58,8 @@ class RecoveryCheck:
 
     With `unread`, the error has only kept the check from finding out. `has_archive` means that somebody has
     set up a WAL archive, now or before: to switch it off is one way to lose the recovery. `window` is the
-    period that the server's own logs cover. It changes all the time, and is not published.
+    period that the server's own logs cover, and `archive` what they have without the server. Both change all
+    the time, and are not published.
     """
 
     code: str = ""
@@ -65,6 +68,22 @@ class RecoveryCheck:
     unread: bool = False
     has_archive: bool = False
     window: Reading[ServerWindow] = field(default=_UNCHECKED, compare=False)
+    archive: Stored | None = field(default=None, compare=False)
+
+    @property
+    def has_failing_archiver(self) -> bool:
+        """Whether new WAL does not arrive in the archive."""
+        return self.code == ARCHIVER_FAILS
+
+    @property
+    def stored(self) -> tuple[Stored, ...]:
+        """What the cluster's archive has, if there is one from which something may be recovered."""
+        if self.archive:
+            return (self.archive,)
+        if not self.has_archive or isinstance(self.window, Known) or self.code in {_OFF, *NO_BASE}:
+            return ()
+        why = Unread(self.text or "it was not checked")
+        return (Stored("the WAL archive", StoredAs.ARCHIVE, why, is_apart=None),)
 
     @classmethod
     def published(cls, cluster: FoundCluster) -> RecoveryCheck:
@@ -83,7 +102,7 @@ class RecoveryCheck:
     @property
     def annotations(self) -> dict[str, str | None]:
         """The annotation with which the operator publishes this check; None removes it."""
-        published = {name: value for name, value in asdict(self).items() if name != "window"}
+        published = {name: value for name, value in asdict(self).items() if name not in _UNPUBLISHED}
         return {PUBLISHED: json.dumps(published) if self != RecoveryCheck() else None}
 
     def after(self, earlier: RecoveryCheck) -> RecoveryCheck:
@@ -156,8 +175,22 @@ def _check(
         )
     if window is None:
         return unsupported
-    period = ServerWindow(window.earliest, window.latest, window.logs_since)
-    return RecoveryCheck(has_archive=archives, window=Known(period, run.recorder.clean(window.source)))
+    return _check_of_window(window, run.recorder.clean, has_archive=archives)
+
+
+def _check_of_window(
+    window: RecoveryWindow, clean: Callable[[str], str], *, has_archive: bool
+) -> RecoveryCheck:
+    """Return the check that has found a window. `clean` masks secrets."""
+    source, archived = clean(window.source), window.archived
+    if isinstance(archived, Unread):
+        archived = Unread(truncate_text(clean(archived.reason), _MAX_TEXT_BYTES))
+    is_apart = None if window.is_archive_on_server is None else not window.is_archive_on_server
+    return RecoveryCheck(
+        has_archive=has_archive,
+        window=Known(ServerWindow(window.earliest, window.latest, window.logs_since, archived), source),
+        archive=Stored(source, StoredAs.ARCHIVE, archived, is_apart) if archived else None,
+    )
 
 
 def _monitoring_options(
@@ -216,12 +249,12 @@ def recovery_of_named(
         # A default for all clusters is meant for those that can have it, and not for directories.
         is_exempt = check == _UNSUPPORTED and setting.origin is not Origin.TABLE
         if is_exempt or (not check.code and wanted is not False):
-            return Evidence(request.cluster, ())
+            return Evidence(request.cluster, check.stored)
         flags = Flags(cluster=name) if name else request.cluster.flags
         fact = _fact(check, flags, f"{POINT_IN_TIME.name} = false in its config section", wanted=wanted)
         if _options_expect_recovery(run, request):
             fact = replace(fact, configured=True)
-        return Evidence(request.cluster, (fact,))
+        return Evidence(request.cluster, (fact, *check.stored))
 
     return map_in_threads(list(named), evidence_of)
 
@@ -254,14 +287,13 @@ def wanted_by(cluster: FoundCluster) -> bool | None:
     return _BOOLEANS.get(cluster.annotation(WANTED).strip().lower())
 
 
-def recovery_of_listed(cluster: FoundCluster, check: RecoveryCheck) -> tuple[PointInTime, ...]:
-    """Return the check of a cluster in Kubernetes as a fact; nothing if there is nothing to say."""
+def recovery_of_listed(cluster: FoundCluster, check: RecoveryCheck) -> tuple[Fact, ...]:
+    """Return the check of a cluster in Kubernetes as facts; nothing if there is nothing to say."""
     wanted = wanted_by(cluster)
     if cluster.paused or (not check.code and wanted is not False):
-        return ()
-    return (
-        _fact(check, cluster.cluster.flags, f"the annotation {LABEL_PREFIX}{WANTED}=false", wanted=wanted),
-    )
+        return check.stored
+    opt_out = f"the annotation {LABEL_PREFIX}{WANTED}=false"
+    return (_fact(check, cluster.cluster.flags, opt_out, wanted=wanted), *check.stored)
 
 
 def _fact(check: RecoveryCheck, flags: str, opt_out: str, *, wanted: bool | None) -> PointInTime:

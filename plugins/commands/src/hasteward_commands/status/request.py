@@ -30,6 +30,7 @@ from hasteward_commands.status.point_in_time import (
     recovery_of_listed,
     wanted_by,
 )
+from hasteward_commands.status.possible_loss import possible_loss_of
 from hasteward_commands.status.promises import only_about, read_promises, timetables
 from hasteward_commands.status.reasons import (
     UNLISTED,
@@ -368,7 +369,10 @@ def _complete_status(
             facts.append(Uncovered(str(cluster), "no backup of it is scheduled", Suggestion("get jobs")))
         evidence.append(Evidence(cluster, tuple(facts)))
         policy = row.policy or scheduled.get(cluster)
-        rows.append(replace(row, policy=policy, logs_until=logs_until(known.get(cluster, ()))))
+        saved = known.get(cluster, [])
+        saved = machine.in_chosen_repository(saved) if machine else saved
+        loss = possible_loss_of(saved)
+        rows.append(replace(row, policy=policy, logs_until=logs_until(saved), possible_loss=loss))
     notes = list(notes_of(evidence))
     if machine:
         rows = [machine.with_last_backup(row) for row in rows]
@@ -383,6 +387,7 @@ def _complete_status(
         notes=tuple(notes),
         machine_notes=machine_notes_of(evidence),
         recoverable=machine.recoverable(row.cluster for row in rows) if machine else (),
+        repository=machine.chosen if machine else "",
     )
 
 

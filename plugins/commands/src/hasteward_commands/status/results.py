@@ -9,6 +9,7 @@ from hasteward.app.output.document import Result
 from hasteward.app.output.results import ClusterData
 from hasteward.domain.errors import ExitCode
 from hasteward_commands.fleet.results import FleetData
+from hasteward_commands.status.possible_loss import PossibleLossData
 from hasteward_commands.status.reasons import MachineNoteData, NoteData, ReasonData, UncoveredData
 from hasteward_commands.status.recoverable import RecoverableData
 from hasteward_monitoring.promises import BrokenData, ClusterPolicyData
@@ -26,7 +27,7 @@ class ClusterStatusData(Result):
     `kind` is what people call it, such as PostgreSQL. `failoverOff` is set if triage has found the database's
     operator paused. `lastBackup` and `lastVerified` are the times of the newest good backup and the newest
     verified backup in this machine's repositories, scheduled or not. The saved logs have every commit before
-    `logsUntil`, which is null if none are saved.
+    `logsUntil`, which is null if none are saved. `possibleLoss` is what would be lost with its machine.
 
     With ``--published``, `triaged` is the time of the operator's last triage, and `annotations` are those of
     ours on the cluster's object, without their prefix.
@@ -48,6 +49,7 @@ class ClusterStatusData(Result):
     last_backup: datetime | None = None
     last_verified: datetime | None = None
     logs_until: datetime | None = None
+    possible_loss: PossibleLossData = field(default_factory=PossibleLossData)
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,7 +73,8 @@ class StatusData(Result):
     be judged; it is empty if they could.
 
     With ``--fleet`` nothing is triaged, and `fleet` is the answer; otherwise it is null. `recoverable` is
-    only filled with ``--cluster``.
+    only filled with ``--cluster``. `repository` is not empty if ``--backups-path`` has limited it, and the
+    times of the `clusters`, to that repository.
     """
 
     clusters: tuple[ClusterStatusData, ...]
@@ -85,6 +88,7 @@ class StatusData(Result):
     notes: tuple[NoteData, ...] = ()
     machine_notes: tuple[MachineNoteData, ...] = ()
     recoverable: tuple[RecoverableData, ...] = ()
+    repository: str = ""
 
     @property
     def status(self) -> ExitCode:

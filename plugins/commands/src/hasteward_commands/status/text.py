@@ -13,15 +13,19 @@ from hasteward.cli.render.units import moment, table
 from hasteward.domain.suggestion import Hint
 from hasteward.domain.units import short_age
 from hasteward_commands.fleet import text as fleet_text
+from hasteward_commands.status.possible_loss import loss_cell, loss_lines
 from hasteward_commands.status.reasons import UNLISTED
 from hasteward_commands.status.recoverable import recoverable_lines
 from hasteward_commands.triage.merging import clauses_of
 from hasteward_commands.triage.state import TriageState
 from hasteward_monitoring.prometheus import gauge
 from hasteward_monitoring.scheduling.attention import DAMAGED, GAP, HEALTH
+from hasteward_monitoring.scheduling.metric_families import RECOVERY_POINT
+from hasteward_monitoring.scheduling.possible_loss import LossExtent, recovery_point
 from hasteward_monitoring.scheduling.promise import TaskKind
 
 if TYPE_CHECKING:
+    from hasteward.app.output.results import ClusterData
     from hasteward.cli.paint import Paint
     from hasteward_commands.status.reasons import ReasonData
     from hasteward_commands.status.results import ClusterStatusData, StatusData
@@ -57,6 +61,8 @@ def status(data: StatusData, paint: Paint, *, wide: bool = False) -> Iterable[st
         yield from _reason_lines(reasons, data, paint)
         yield from _note_lines(data, paint)
         return
+    if data.clusters and data.repository:
+        yield paint.dim(f"Backups and logs in {data.repository} only:")
     if data.clusters:
         yield from _table(data, paint, wide=wide)
     elif any(engine.asked for engine in data.unlisted):
@@ -73,6 +79,10 @@ def status(data: StatusData, paint: Paint, *, wide: bool = False) -> Iterable[st
         yield f"{paint.dim(note.summary)}: {note.message}"
         yield from indented_hint(note.hint)
     yield from _unlisted_lines(data, paint)
+    selected = {each.cluster for each in data.recoverable}
+    for row in data.clusters:
+        if row.cluster in selected:
+            yield from loss_lines(f"{row.cluster.namespace}/{row.cluster.name}", row.possible_loss, paint)
     yield from recoverable_lines(data.recoverable, paint)
 
 
@@ -109,15 +119,14 @@ def _table(data: StatusData, paint: Paint, *, wide: bool) -> Iterable[str]:
     worst_reasons = {reason.cluster: reason for reason in reversed(data.reasons)}
     shows_members = not all(_is_only_backed_up(row) for row in data.clusters)
     shows_schedule = wide or any(row.policy or row.last_backup for row in data.clusters)
-    shows_logs = any(row.logs_until for row in data.clusters)
+    saved_columns = _saved_data_columns(data, paint, wide=wide)
     is_starting = any(note.code == "timer.starting" for note in data.machine_notes)
     header = list(_HEADER)
     if shows_members:
         header += _MEMBER_HEADER
     if shows_schedule:
         header += _SCHEDULE_HEADER
-    if shows_logs:
-        header.append("LOGS")
+    header += saved_columns
     if wide:
         header += _WIDE_HEADER
     rows = []
@@ -128,12 +137,23 @@ def _table(data: StatusData, paint: Paint, *, wide: bool) -> Iterable[str]:
             cells += _member_cells(row)
         if shows_schedule:
             cells += _schedule_cells(row, data.time, wide=wide)
-        if shows_logs:
-            cells.append(_last_run_cell(row.logs_until, None, data.time, wide=wide))
+        cells += (cell_of(row) for cell_of in saved_columns.values())
         if wide:
             cells += _policy_cells(row.policy)
         rows.append((*cells, reason))
     return table((*header, "REASON"), rows)
+
+
+def _saved_data_columns(
+    data: StatusData, paint: Paint, *, wide: bool
+) -> dict[str, Callable[[ClusterStatusData], str]]:
+    """Return the columns LOGS and WOULD LOSE, each with what formats its cells, if a row has a value."""
+    columns: dict[str, Callable[[ClusterStatusData], str]] = {}
+    if any(row.logs_until for row in data.clusters):
+        columns["LOGS"] = lambda row: _last_run_cell(row.logs_until, None, data.time, wide=wide)
+    if any(row.possible_loss.places for row in data.clusters):
+        columns["WOULD LOSE"] = lambda row: loss_cell(row.possible_loss, data.time, paint, wide=wide)
+    return columns
 
 
 def _is_only_backed_up(row: ClusterStatusData) -> bool:
@@ -220,18 +240,21 @@ def _reason_heading(reason: ReasonData, paint: Paint, *, is_broken_promise: bool
 
 
 def metrics(data: StatusData) -> Iterable[str]:
-    """Yield gauges: the reasons for attention, and the fleet's figures or the end of the saved logs."""
+    """Yield gauges: the reasons for attention, and the fleet's figures or the ends of the saved data."""
     if data.fleet:
         yield from fleet_text.metrics(data.fleet)
     elif logged := {row.cluster: row.logs_until for row in data.clusters if row.logs_until}:
-        ends = [
-            (
-                {"engine": cluster.engine, "namespace": cluster.namespace, "cluster": cluster.name},
-                end.timestamp(),
-            )
-            for cluster, end in logged.items()
-        ]
+        ends = [(_labels(cluster), end.timestamp()) for cluster, end in logged.items()]
         yield from gauge("logs_saved_until_timestamp", fleet_text.LOGS_HELP, ends)
+    points = {
+        row.cluster: point
+        for row in data.clusters
+        if (point := recovery_point(LossExtent(row.possible_loss.extent), row.possible_loss.since))
+        is not None
+    }
+    if points:
+        samples_of_points = [(_labels(cluster), point) for cluster, point in points.items()]
+        yield from gauge(RECOVERY_POINT.name, RECOVERY_POINT.help, samples_of_points)
     label_names = ("engine", "namespace", "cluster", "repository", "about", "code")
     # Several reasons can have the same labels, which must appear only once.
     samples = {}
@@ -242,6 +265,10 @@ def metrics(data: StatusData) -> Iterable[str]:
         samples[label_values] = (labels, 1)
     name = "fleet_needs_attention" if data.fleet else "needs_attention"
     yield from gauge(name, "1 for each reason why a person is needed.", samples.values())
+
+
+def _labels(cluster: ClusterData) -> dict[str, str]:
+    return {"engine": cluster.engine, "namespace": cluster.namespace, "cluster": cluster.name}
 
 
 def _policy_warnings(data: StatusData, paint: Paint) -> Iterable[str]:

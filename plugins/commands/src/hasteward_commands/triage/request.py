@@ -137,7 +137,7 @@ class TriageRequest:
         window = check_window(run, self.cluster) if self.warn else None
         # Logs that are replayed onto a backup are optional, and a triage reads no repository.
         needs_backups = engine.saves_logs(self.cluster.options)
-        if window and needs_backups and window.verdict is not CheckStatus.WARNING:
+        if window and needs_backups and window.verdict in {CheckStatus.OK, CheckStatus.SKIPPED}:
             window = None
         return replace(data, recovery=window.what, recovery_hint=window.remedy) if window else data
 

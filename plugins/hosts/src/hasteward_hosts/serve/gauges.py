@@ -19,6 +19,7 @@ from hasteward.ports.optional import provides
 from hasteward.ports.request import ClusterRequest
 from hasteward_commands.fleet.saved_logs import stored_logs
 from hasteward_commands.status.point_in_time import recovery_of_named
+from hasteward_commands.status.stored import machine_of, stored_in
 from hasteward_commands.verify.archive_failures import verdict_on_machine
 from hasteward_hosts.jobs.reporting.configuration import reload_evidence
 from hasteward_hosts.jobs.reporting.evidence import JobRecord, job_evidence
@@ -36,6 +37,7 @@ from hasteward_monitoring.scheduling.evidence import (
     Scheduled,
 )
 from hasteward_monitoring.scheduling.metrics import Metrics
+from hasteward_monitoring.scheduling.possible_loss import possible_loss
 from hasteward_monitoring.scheduling.promise import Promise, PromiseRecord, TaskKind
 from hasteward_monitoring.scheduling.saved_logs import is_log_job, logs_until
 
@@ -79,7 +81,13 @@ class Gauges:
             evidence = list(job_evidence(inputs, listings))
             evidence += (Evidence(contents.name, tuple(contents.facts(now))) for contents in listings)
             evidence += _saved_logs(evidence, listings)
-            evidence += recovery_of_named(inputs.execution, _valid_clusters(inputs), listings)
+            clusters = _valid_clusters(inputs)
+            evidence += recovery_of_named(inputs.execution, clusters, listings)
+            for request in (cluster.cluster() for cluster in clusters.values()):
+                stored = stored_in(
+                    listings, request.cluster, machine_of(inputs.execution.plugins, request), now
+                )
+                evidence.append(Evidence(request.cluster, tuple(stored)))
             self._last_reading = now, evidence
 
         if now >= (self._next_reading or now) and not self._reader.is_alive():
@@ -183,10 +191,16 @@ class Gauges:
                 late_since = (reason.since for reason in unkept if reason.about == TaskKind.BACKUP)
                 self._metrics.backup_due(subject, min(late_since, default=None))
                 self._metrics.set_times(subject, logs_until=logs_until(facts[subject]))
+                self._metrics.would_lose(subject, possible_loss(_without_job_records(facts[subject])))
             else:
                 self._metrics.forget(subject)
         self._subjects = set(reasons)
         self._metrics.stepped()
+
+
+def _without_job_records(facts: Sequence[Fact]) -> list[Fact]:
+    """Leave out the records of jobs. They look like the operator's, but a repository here may be local."""
+    return [fact for fact in facts if not isinstance(fact, Promised)]
 
 
 def _valid_clusters(inputs: Inputs) -> dict[str, Inputs]:

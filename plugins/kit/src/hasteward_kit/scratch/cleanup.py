@@ -63,7 +63,7 @@ def _remove_if_abandoned(context: EngineContext, folder: Path) -> None:
     if not any(folder.iterdir()):
         return  # its run may be about to lock it
     with lock_folder(folder):
-        if _is_shared(folder):
+        if is_shared(folder):
             return  # on a network file system, another machine's lock cannot be seen
         _remove(context, HostRef(), str(folder), str(folder.lstat().st_uid))
 
@@ -94,7 +94,7 @@ def _tmpdir(variable: str | None) -> Path:
     return Path("/", variable or "tmp")
 
 
-def _is_shared(folder: Path) -> bool:
+def is_shared(folder: Path) -> bool:
     """Return whether the folder is on a network file system, where other machines' locks are not visible.
 
     In a line of mountinfo, the type follows the dash: ``36 25 0:53 / /mnt rw - nfs4 host:/export rw``.

@@ -33,6 +33,7 @@ from hasteward_monitoring.scheduling.evidence import (
     ReplayTest,
     SavedLogs,
     Scheduled,
+    Stored,
     Triaged,
     Uncovered,
 )
@@ -286,7 +287,7 @@ def _reasons(fact: Fact, now: datetime) -> Iterator[Reason]:  # noqa: C901, PLR0
             yield from _log_reasons(fact, now)
         case ReplayTest() if fact.failure:
             yield _replay_reason(fact)
-        case Triaged() | Uncovered() | ReplayTest() | FirstStart() | Remark():
+        case Triaged() | Uncovered() | ReplayTest() | FirstStart() | Remark() | Stored():
             pass
 
 

@@ -9,8 +9,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from enum import StrEnum
 
 from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.reading import Reading
 from hasteward.domain.snapshots.gaps import BackupGap
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward_monitoring.scheduling.promise import PATIENCE, Promise, PromiseRecord
@@ -245,6 +247,29 @@ class ReplayTest:
     is_superseded: bool = False
 
 
+class StoredAs(StrEnum):
+    """The form in which a place has a cluster's data."""
+
+    BACKUP = "backup"
+    LOGS = "logs"
+    #: the database's own base backups and WAL
+    ARCHIVE = "archive"
+
+
+@dataclass(frozen=True, slots=True)
+class Stored:
+    """The `place`, a repository or an archive, has every commit to `selection` before `until`.
+
+    `is_apart` is whether it would outlive the cluster's machine; None if that is not known.
+    """
+
+    place: str
+    form: StoredAs
+    until: Reading[datetime]
+    is_apart: bool | None
+    selection: Selection = WHOLE
+
+
 Fact = (
     InterruptedRepair
     | RefusedRepair
@@ -263,6 +288,7 @@ Fact = (
     | PointInTime
     | SavedLogs
     | ReplayTest
+    | Stored
 )
 
 

@@ -38,6 +38,12 @@ ATTENTION = Family(
     " space, repository, policy, status or a command. `code` names the cause.",
     (*_CLUSTER_AND_REPOSITORY, "about", "code"),
 )
+RECOVERY_POINT = Family(
+    "recovery_point_timestamp",
+    "The commits before this time would survive the loss of the cluster's machine. 0 if none would, and"
+    " absent if that is unknown.",
+    _CLUSTER,
+)
 FAMILIES = (
     Family(
         "promise_broken_seconds",
@@ -69,6 +75,7 @@ FAMILIES = (
         "backup_overdue_seconds", "How long a backup has been overdue; absent if none is.", _CLUSTER, _AGE
     ),
     Family("logs_saved_until_timestamp", "The saved logs have every commit before this time.", _CLUSTER),
+    RECOVERY_POINT,
     Family("verify_total", "Restore tests that have ended.", (*_CLUSTER, "status"), _COUNTER),
     Family(
         "native_verify_total",

@@ -13,7 +13,14 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 from hasteward.domain.cluster import ClusterRef
 from hasteward.ports.context import Clock
 from hasteward_monitoring.scheduling.attention import Reason, breaks_promise, promise_of
-from hasteward_monitoring.scheduling.metric_families import ATTENTION, FAMILIES, PREFIX, MetricType
+from hasteward_monitoring.scheduling.metric_families import (
+    ATTENTION,
+    FAMILIES,
+    PREFIX,
+    RECOVERY_POINT,
+    MetricType,
+)
+from hasteward_monitoring.scheduling.possible_loss import PossibleLoss, recovery_point
 from hasteward_monitoring.scheduling.promise import Breach
 from hasteward_monitoring.scheduling.tasks import Subject, TaskKind
 
@@ -167,6 +174,14 @@ class Metrics:
             ):
                 if at is not None:
                     self._advance_time(_cluster_labels(cluster), name, at)
+
+    def would_lose(self, cluster: ClusterRef, loss: PossibleLoss) -> None:
+        """Set the time after which writes would be lost with the cluster's machine. It can move back."""
+        with self._lock:
+            values = self._subjects[_cluster_labels(cluster)]
+            values.pop((RECOVERY_POINT.name,), None)
+            if (point := recovery_point(loss.extent, loss.since)) is not None:
+                values[RECOVERY_POINT.name,] = point
 
     def backup_due(self, cluster: ClusterRef, since: datetime | None) -> None:
         """Set since when a backup has been overdue; None if none is."""

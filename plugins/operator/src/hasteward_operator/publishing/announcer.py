@@ -30,6 +30,7 @@ from hasteward_monitoring.scheduling.attention import (
 )
 from hasteward_monitoring.scheduling.evidence import Promised
 from hasteward_monitoring.scheduling.metrics import Metrics
+from hasteward_monitoring.scheduling.possible_loss import possible_loss
 from hasteward_monitoring.scheduling.promise import PATIENCE, POLICY, STATUS
 from hasteward_monitoring.scheduling.saved_logs import logs_until
 from hasteward_monitoring.scheduling.tasks import Subject, TaskKind
@@ -315,7 +316,7 @@ class Announcer:
         """Store the state of a cluster's scheduled tasks (`records`) in an annotation, if it has changed.
 
         Also set the metric for an overdue backup, from the records' due times and errors, and from the
-        `reasons` why the cluster needs attention, and the metric for its saved logs.
+        `reasons` why the cluster needs attention, and the metrics for its saved data.
         """
         cluster = managed.found.cluster
         text = annotation_of(records, str(cluster))
@@ -331,6 +332,7 @@ class Announcer:
         self._metrics.backup_due(cluster, _backup_overdue_since(records, reasons))
         promised = [Promised(promise, record, next="") for promise, record in records.items()]
         self._metrics.set_times(cluster, logs_until=logs_until(promised))
+        self._metrics.would_lose(cluster, possible_loss([*promised, *self.health.facts(managed)]))
 
     def is_recorded(self, managed: ManagedCluster) -> bool:
         """Whether the cluster's annotation shows the state of its scheduled tasks as `recorded` last set it.

@@ -125,7 +125,7 @@ class HealthAnnouncer:
         # Once the user has declined it, a former archive is forgotten.
         latest = check if wanted_by(managed.found) is False else check.after(earlier)
         self._recovery[cluster] = latest
-        if latest != earlier:
+        if (latest, latest.archive) != (earlier, earlier.archive):
             self._health_changed.add(cluster)
         if latest != RecoveryCheck.published(managed.found):
             self._writer.annotate(managed.found, latest.annotations)

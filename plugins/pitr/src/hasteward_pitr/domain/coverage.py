@@ -28,6 +28,7 @@ from hasteward.domain.snapshots.selection import Selection
 
 _SECOND = timedelta(seconds=1)
 _NO_LOGS = "no logs cover it"
+_NOT_ARCHIVED = "the running server alone: its newest logs are not archived yet"
 _LOST_PIECE = "a piece of the saved logs is missing or damaged"
 
 
@@ -77,12 +78,14 @@ class BackupMark:
 class ServerWindow:
     """The period that the server's own logs cover.
 
-    With `logs_since`, only the newest backup was examined, and those made since then may serve too.
+    With `logs_since`, only the newest backup was examined, and those made since then may serve too. If the
+    logs are an archive, the time after `archived` can be recovered only as long as the server lives.
     """
 
     since: datetime
     until: datetime
     logs_since: datetime | None = None
+    archived: Reading[datetime] | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,7 +142,8 @@ def find_coverage(
         until = min(now, _whole_second(server.value.until))
         if since <= until:
             repository = _repository_of_base(server.value, stored, marks)
-            covered.append(Period(PeriodKind.SERVER, since, until, server.source, repository))
+            period = Period(PeriodKind.SERVER, since, until, server.source, repository)
+            covered += _split_at_archive_end(period, server.value.archived)
         if now - until <= MAX_CLOCK_SKEW:
             end = until  # The window reaches the server's present.
     causes = [*breaks, *_doubts(repositories, server, marks, breaks)]
@@ -148,6 +152,20 @@ def find_coverage(
     return Coverage(
         tuple(marks), tuple(sorted([*covered, *holes], key=lambda each: (each.since, each.until)))
     )
+
+
+def _split_at_archive_end(period: Period, archived: Reading[datetime] | None) -> Iterator[Period]:
+    """Yield the part of the server's period that is archived, and the part that needs the server."""
+    if isinstance(archived, Unread):
+        yield replace(period, text=f"{period.text}, perhaps only while the server runs")
+        return
+    end = _whole_second(archived.value) if isinstance(archived, Known) else period.until
+    if end >= period.until:
+        yield period
+        return
+    if end > period.since:
+        yield replace(period, until=end)
+    yield replace(period, since=max(end, period.since), text=_NOT_ARCHIVED)
 
 
 def _marks(stored: Mapping[str, Holdings]) -> list[BackupMark]:

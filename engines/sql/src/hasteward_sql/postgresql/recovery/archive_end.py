@@ -118,8 +118,8 @@ def _read_safest_repository(
     (listed,) = json.loads(capture(context, stanza.place, argv).stdout.decode(errors="replace"), strict=False)
     # There is an archive for each major version that the server has had, and the last is the current one.
     archives = [archive for archive in listed["archive"] if archive["database"]["repo-key"] == number]
-    current = max(archives, key=lambda archive: archive["database"]["id"], default={})
-    return _Repository(current.get("max") or "", locations.get(number))
+    current = max(archives, key=lambda archive: archive["database"]["id"], default=None)
+    return _Repository((current and current["max"]) or "", locations.get(number))
 
 
 def _read_locations(context: EngineContext, stanza: Stanza, numbers: Sequence[int]) -> dict[int, bool]:

@@ -17,8 +17,13 @@ SELECT json_build_object('now', clock_timestamp(), 'position', lsn, 'timeline', 
  'segment', pg_size_bytes(current_setting('wal_segment_size')),
  'command', CASE current_setting('archive_mode') WHEN 'off' THEN ''
    ELSE current_setting('archive_command') END,
- 'archived', last_archived_time, 'failing', last_failed_time > coalesce(last_archived_time, '-infinity'))
-FROM pg_stat_archiver, pg_current_wal_lsn() lsn, left(pg_walfile_name(lsn), 8) timeline
+ 'archived', last_archived_time, 'failing', last_failed_time > coalesce(last_archived_time, '-infinity'),
+ 'last', last_archived_wal, 'waiting', waiting,
+ 'stalled', since IS NOT NULL AND greatest(since, last_archived_time) < now() - interval '5 minutes',
+ 'programs', (SELECT setting FROM pg_config WHERE name = 'BINDIR'))
+FROM pg_stat_archiver, pg_current_wal_lsn() lsn, left(pg_walfile_name(lsn), 8) timeline,
+ (SELECT min(left(name, 24) COLLATE "C") AS waiting, min(modification) AS since
+  FROM pg_ls_archive_statusdir() WHERE name ~ '^[0-9A-F]{24}[.]ready$') ready
 """
 #: a transaction with an id writes a commit record, though it changes nothing
 _COMMIT_AND_SWITCH_WAL = """
@@ -40,7 +45,10 @@ class WalState:
     """The state of a primary's WAL and archiver, at the time `now` of its own clock.
 
     `archived` is when the archiver last succeeded, if that is known. `archive_command` is "" if archiving is
-    off, and may contain a secret.
+    off, and may contain a secret. `last_archived` and `oldest_waiting` are names of files, or "".
+
+    `is_stalled` means that files have waited for minutes, and none was archived. The statistics show no
+    failure if the command hangs or does not exist. `programs` is the folder of the server's programs.
     """
 
     now: datetime
@@ -49,6 +57,17 @@ class WalState:
     archive_command: str
     archived: datetime | None
     failing: bool
+    last_archived: str = ""
+    oldest_waiting: str = ""
+    is_stalled: bool = False
+    programs: str = ""
+
+    @property
+    def archiver_fault(self) -> str:
+        """What is wrong with the archiver, in words; "" if it works."""
+        if self.failing:
+            return "the archiver fails"
+        return "the archiver hangs or cannot start its command" if self.is_stalled else ""
 
     def require_past(self, time: datetime | None) -> None:
         """Raise Refused if `time` is in the future by the server's clock.
@@ -73,6 +92,10 @@ def read_wal_state(context: EngineContext, login: Login) -> WalState:
         archive_command=row["command"],
         archived=datetime.fromisoformat(row["archived"]) if row["archived"] else None,
         failing=bool(row["failing"]),
+        last_archived=row["last"] or "",
+        oldest_waiting=row["waiting"] or "",
+        is_stalled=row["stalled"],
+        programs=row["programs"],
     )
 
 

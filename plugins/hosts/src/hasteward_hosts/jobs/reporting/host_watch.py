@@ -6,9 +6,10 @@ The assessment is that of ``get status``. This module only decides which of its 
 from __future__ import annotations
 
 import os
-from collections.abc import Sequence
-from dataclasses import replace
+from collections.abc import Mapping, Sequence
+from dataclasses import astuple, replace
 from datetime import timedelta
+from typing import NamedTuple
 
 from hasteward.app.execution import Execution
 from hasteward.app.output.report import as_hasteward_error
@@ -67,7 +68,7 @@ class HostWatch:
         """
         last_check = WatchState.load(self._path)
         was_busy = self._is_job_running()
-        status = _read_status(self._run, self._settings)
+        status, archivers = _read_status(self._run, self._settings)
         is_busy = was_busy or self._is_job_running()
         wording = StatusParts(status, self._settings, self._jobs)
         parts = []
@@ -88,7 +89,11 @@ class HostWatch:
             may_end_soon = is_busy or self._is_about_to_run(reason) or reason.code == RECOVERY_UNREAD
             # Logs wait for no other job. But after a downtime, their timer starts together with this one.
             wait = NEXT_START if reason.about == TaskKind.LOGS else _WAIT_FOR_JOBS
-            if may_end_soon and self._now - first_seen[part.key] < wait:
+            if (
+                may_end_soon
+                and not _has_failing_archiver(reason, archivers)
+                and self._now - first_seen[part.key] < wait
+            ):
                 undecided.add(part.scope)
             else:
                 parts.append(part)
@@ -99,7 +104,7 @@ class HostWatch:
             parts += (replace(notice, scope=notice_scope) for notice in wording.notices())
         scopes = {*last_check.scopes, *(part.scope for part in parts)}
         configuration = configuration_digest(self._settings.file.text, self._reload_error)
-        WatchState(self._now, first_seen, tuple(sorted(scopes)), configuration).save(self._path)
+        WatchState(self._now, first_seen, tuple(sorted(scopes)), configuration, archivers).save(self._path)
         if not any(reason.code == _FAILED for reason in status.reasons):
             covers = tuple(sorted(scopes - undecided))
             parts.append(
@@ -181,7 +186,20 @@ class HostWatch:
         return False
 
 
-def _read_status(run: Execution, of_run: Settings) -> StatusData:
+def _has_failing_archiver(reason: ReasonData, archivers: Mapping[str, bool]) -> bool:
+    """Return whether the reason is a failing archiver, which none of our jobs puts right."""
+    name = "/".join(astuple(reason.cluster)) if reason.cluster else ""
+    return reason.about == RECOVERY and archivers.get(name, False)
+
+
+class _HostStatus(NamedTuple):
+    """The answer of ``get status``, and `LocalMachine.archivers`."""
+
+    status: StatusData
+    archivers: dict[str, bool]
+
+
+def _read_status(run: Execution, of_run: Settings) -> _HostStatus:
     """Return this machine's status. Never raise: a failure to read it becomes a reason in the status."""
     try:
         settings = resolve_job((*STATUS_COMMAND.settings, *BASIC), {}, os.environ, of_run.file)
@@ -189,10 +207,11 @@ def _read_status(run: Execution, of_run: Settings) -> StatusData:
         # "first_config" looks for data without a backup, and logs in to servers for that. This is done
         # after backups, not in every status check.
         machine = LocalMachine(inputs, unasked={"first_config"})
-        return StatusRequest(inputs.access).of_machine(run, machine)
+        return _HostStatus(StatusRequest(inputs.access).of_machine(run, machine), machine.archivers)
     except Exception as error:  # noqa: BLE001  the messages of the run must still be sent
         cause = as_hasteward_error(error).message
         fact = Obstacle("status", _FAILED, "status is unknown", cause, Suggestion("get status"), unread=True)
-        return StatusData((), (), run.begun, reasons=reasons_of([Evidence("", (fact,))], run.begun))
+        reasons = reasons_of([Evidence("", (fact,))], run.begun)
+        return _HostStatus(StatusData((), (), run.begun, reasons=reasons), {})
     finally:
         run.release()

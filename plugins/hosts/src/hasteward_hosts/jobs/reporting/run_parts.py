@@ -72,7 +72,7 @@ def host_parts(inputs: Inputs, file: Jobs, *, is_idle: bool) -> list[RunPart]:
     """Return the problems that ``get status`` finds on this host, if notifications or pings are configured.
 
     That reads the repositories. So if no job has run (`is_idle`), it is done only once an hour, when
-    the configuration has changed, and while a log job has stopped.
+    the configuration has changed, while a log job has stopped, and when an archiver begins or ceases to fail.
     """
     settings = inputs.settings
     run = inputs.execution
@@ -82,9 +82,7 @@ def host_parts(inputs: Inputs, file: Jobs, *, is_idle: bool) -> list[RunPart]:
     jobs = _all_jobs(file)
     fixed = [fixed_part(file.path)] if jobs and not file.reload_error else []
     configuration = configuration_digest(settings.file.text, file.reload_error)
-    now = run.clock.now()
-    is_urgent = has_stopped_log_job(jobs, now)
-    if is_idle and not WatchState.load(file.path).is_due(now, configuration, is_urgent=is_urgent):
+    if is_idle and not _is_check_due(inputs, WatchState.load(file.path), jobs, configuration):
         return fixed
     # imported only here, because most starts of the timer return above
     from hasteward_hosts.jobs.reporting.host_watch import HostWatch
@@ -95,6 +93,18 @@ def host_parts(inputs: Inputs, file: Jobs, *, is_idle: bool) -> list[RunPart]:
         if is_idle:
             raise
         return []  # the run ends anyway, and still needs its `post_hook` and its message
+
+
+def _is_check_due(inputs: Inputs, last: WatchState, jobs: Sequence[PlannedJob], configuration: int) -> bool:
+    """Return whether a start of the timer that has run no job is to check the host."""
+    now = inputs.execution.clock.now()
+    if last.is_due(now, configuration, is_urgent=has_stopped_log_job(jobs, now)):
+        return True
+    if not (last.archivers and last.is_due(now, is_urgent=True)):
+        return False
+    from hasteward_hosts.jobs.reporting.archivers import has_archiver_changed
+
+    return has_archiver_changed(inputs, last.archivers)
 
 
 def remind(inputs: Inputs, file: Jobs) -> None:

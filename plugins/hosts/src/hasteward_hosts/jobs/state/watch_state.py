@@ -35,13 +35,15 @@ class WatchState:
     """The last check was at `checked`. `since` has the time when each of its reasons was first seen, by key.
 
     `scopes` are the scopes of all parts so far: an alarm must also end if its repository has left the file.
-    `configuration` is the `configuration_digest` of the file that was checked.
+    `configuration` is the `configuration_digest` of the file that was checked. `archivers` has the full name
+    of each cluster with a WAL archive, and whether its archiver was failing.
     """
 
     checked: datetime | None = None
     since: dict[str, datetime] = field(default_factory=dict)
     scopes: tuple[str, ...] = ()
     configuration: int | None = None
+    archivers: dict[str, bool] = field(default_factory=dict)
 
     @classmethod
     def load(cls, file: str) -> WatchState:
@@ -50,7 +52,8 @@ class WatchState:
         try:
             since = {key: datetime.fromisoformat(time) for key, time in dict(stored["since"]).items()}
             checked = datetime.fromisoformat(stored["checked"])
-            return cls(checked, since, tuple(stored["scopes"]), stored.get("configuration"))
+            archivers = dict(stored.get("archivers", {}))
+            return cls(checked, since, tuple(stored["scopes"]), stored.get("configuration"), archivers)
         except KeyError, TypeError, ValueError:
             return cls()
 
