@@ -24,6 +24,7 @@ from hasteward.domain.snapshots.pins import DEFAULT_DAYS
 from hasteward.domain.snapshots.relation import (
     DataState,
     Relation,
+    are_comparable,
     is_ahead,
     is_same_server,
     relate,
@@ -455,7 +456,7 @@ def _passes_on(data: RestorableData, carrier: RestorableData, later: RestorableD
 
 def _is_comparable(earlier: DataState, later: DataState) -> bool:
     """Return whether a break between two states could show: they are of one server, or have positions."""
-    has_positions = earlier.position and earlier.position.position and later.position
+    has_positions = earlier.position and earlier.position.position and are_comparable(earlier, later)
     return bool(has_positions) or is_same_server(earlier.identifiers, later.identifiers)
 
 
