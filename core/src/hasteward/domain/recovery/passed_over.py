@@ -103,7 +103,8 @@ def _not_in_logs(timeline: Timeline, taken: RestorableData) -> Iterator[Doubt]:
         if data.chain or not is_own or data.time >= taken.time:
             continue
         could_be_base = data.selects_all_of(taken) and not data.entry.snapshot.incomplete
-        is_unbroken = relate(replace(data.state, is_broken=could_be_base), taken.state).is_unbroken
+        is_skipped = could_be_base and not taken.chain.base_backups  # Such a chain names no dump.
+        is_unbroken = relate(replace(data.state, is_broken=is_skipped), taken.state).is_unbroken
         if not is_unbroken and doubt_id(data.state.name) not in timeline.accepted:
             yield Doubt(data, taken.time)
         if could_be_base:
