@@ -15,7 +15,7 @@ from hasteward.domain.recovery.point import find_recovery_point
 from hasteward.domain.recovery.request import Holdings, LogUse, Wish
 from hasteward.domain.recovery.timeline import RestorableData, Timeline, name_of_passed_end
 from hasteward.domain.snapshots.identity import Identity, may_be_same
-from hasteward.domain.snapshots.listing import SnapshotFilter
+from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter
 from hasteward.domain.snapshots.log_chains import LogChain
 from hasteward.domain.snapshots.relation import DataState, Relation, relate
 
@@ -75,6 +75,21 @@ def judge_break(
     if (has_chain or has_passed_chain) and has_newest:
         return BreakVerdict(not live.empty, way_back_to(lacking) if live.empty else None, has_passed_chain)
     return BreakVerdict(has_data=False, way_back=way_back_to(lacking or timeline.end_of(chain)))
+
+
+def may_lack_dump(
+    timeline: Timeline, dump: SnapshotEntry, live: Identity, *, is_in_doubt: bool = False
+) -> bool:
+    """Return whether a base backup of the `live` server could hide the data of a dump.
+
+    Evidence is needed for another server's dump, and for one that a break has put in doubt.
+    """
+    data, server = timeline.backup_data(dump), timeline.live_state(live)
+    if live.empty:
+        return True
+    if not may_be_same(live.identifiers, dump.snapshot.identifiers):
+        return not timeline.is_carried_into(data, server)
+    return not relate(replace(data.state, is_broken=is_in_doubt), server).is_unbroken
 
 
 def newest_data(

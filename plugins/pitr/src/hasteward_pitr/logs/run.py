@@ -15,8 +15,9 @@ from hasteward.domain.errors import Refused
 from hasteward.domain.events import StepDone, Warned
 from hasteward.domain.moment import format_moment
 from hasteward.domain.plan import Plan, Step
+from hasteward.domain.snapshots.descriptions import describe_snapshot
 from hasteward.domain.snapshots.gaps import truncate_text
-from hasteward.domain.snapshots.identity import may_be_same, to_tag
+from hasteward.domain.snapshots.identity import Identity, may_be_same, to_tag
 from hasteward.domain.snapshots.listing import SnapshotEntry, data_path, entries
 from hasteward.domain.snapshots.log_chains import RENEWAL, LogChain, StoredBreak, log_chains, made_at
 from hasteward.domain.snapshots.log_histories import reachable_parts
@@ -31,7 +32,7 @@ from hasteward.ports.context import EngineContext
 from hasteward.ports.logs import LogBreak, LogSource
 from hasteward.ports.repository import Repository
 from hasteward_pitr.domain.base_backups import why_base_is_due
-from hasteward_pitr.domain.break_verdict import WayBack
+from hasteward_pitr.domain.break_verdict import WayBack, may_lack_dump
 from hasteward_pitr.logs import follow_up
 from hasteward_pitr.logs.bases import FoundBase
 from hasteward_pitr.logs.pieces import PIECE_BYTES, PieceWriter, with_evidence
@@ -227,26 +228,44 @@ class _LogRun:
             return self._answer_break(replace(ending, newer=survey.newer))
 
     def _ask_for_first_base(self) -> LogsResult:
-        """Ask for the base backup of a first chain, unless the server waits for its restore."""
-        dump = self._dump_for_successor()
-        if dump is not None and not self._holds_data():
+        """Ask for the base backup of a first chain, unless that would hide the data of the last dump."""
+        dumps = (*self.stored.dumps_of(self.server.identifiers), *self.stored.dumps_of({}))
+        last = next((dump for dump in dumps if not dump.snapshot.empty), None)
+        live = read_identity(self.engine, self.context, self.cluster) if last else None
+        if last and may_lack_dump(self.stored.timeline, last, live or Identity()):
+            flags = self.cluster.flags
             raise Refused(
-                "the server holds no data, but the repository has backups of another server of its name",
-                hint=Hint("if it replaces that server: ", Suggestion("restore", self.cluster.flags)),
+                f"the logs are not begun, because the server may lack the data of backup"
+                f" {describe_snapshot(last.snapshot)}",
+                hint=Hint(
+                    "to go back to that data: ",
+                    Suggestion("restore", flags, snapshot=last.snapshot.short_id),
+                    "; or keep the server as it is, and save its logs after: ",
+                    Suggestion("backup", flags),
+                ),
                 code="logs.no_base",
             )
-        return LogsResult(backup=dump, base_due="the logs have none yet")
+        return LogsResult(backup=self._dump_for_successor(), base_due="the logs have none yet")
 
     def _dump_for_successor(self) -> Selection | None:
-        """Return the selection of a dump if only other servers have dumps. Restores find logs by them."""
-        if self.stored.dumps_of(self.server.identifiers):
+        """Return the selection of a dump if only other servers have one of all. Restores find logs by it."""
+        wanted = self.options.selection
+        own = self.stored.dumps_of(self.server.identifiers)
+        if any(not Selection.of(dump.snapshot.selection).lacks(wanted) for dump in own):
             return None
-        return self.options.selection if self.stored.timeline.backups or self.stored.chains else None
+        has_other_logs = len(self.stored.chains_of(self.server.identifiers)) < len(self.stored.chains)
+        return wanted if has_other_logs or len(own) < len(self.stored.dumps_of({})) else None
 
-    def _dumps_after(self, chain: LogChain) -> list[SnapshotEntry]:
-        """Return the server's dumps with data that were begun after the chain's end."""
-        dumps = self.stored.dumps_of(self.server.identifiers)
-        return [dump for dump in dumps if chain.precedes(dump.snapshot) and not dump.snapshot.empty]
+    def _is_dumped_as_it_is(self, survey: ChainEnds) -> bool:
+        """Return whether somebody has dumped the server since the break. An earlier dump may be lost too."""
+        chain = survey.chain
+        dump = next(iter(self.stored.dumps_after(chain, self.server.identifiers)), None)
+        if dump is None:
+            return False
+        is_in_doubt = chain.open_break is not None and made_at(dump.snapshot) < made_at(
+            chain.open_break.snapshot
+        )
+        return not may_lack_dump(self.stored.timeline, dump, survey.live, is_in_doubt=is_in_doubt)
 
     def _begin(self, first: FoundBase) -> LogsResult:
         """Start a new chain from a backup."""
@@ -328,7 +347,7 @@ class _LogRun:
         # The piece of an earlier release lacks the evidence that a later break needs.
         lacks_boot = not chain.last_snapshot.tags.boot and bool(with_evidence(self.writer.tags, source).boot)
         # No piece names a dump then, and a restore would take that for newer than the logs.
-        is_passed = self.stored.has_base_backups and bool(self._dumps_after(chain))
+        is_passed = self.stored.has_base_backups and bool(self.stored.dumps_after(chain, source.identifiers))
         has_news = has_new_schedule or lacks_boot or is_passed or seen != chain.last.seen
         return is_stale or has_news or chain.open_break is not None
 
@@ -374,7 +393,7 @@ class _LogRun:
 
         Without evidence that the server has that data, the run waits until somebody has dumped the server.
         """
-        is_wanted = survey.verdict.has_data or bool(self._dumps_after(survey.chain))
+        is_wanted = survey.verdict.has_data or self._is_dumped_as_it_is(survey)
         is_pausing = self.options.may_back_up and not self._is_backup_allowed()
         backs_up = is_wanted and survey.source is not None and not (is_pausing or survey.live.empty)
         self._record(survey, tries_backup=backs_up)

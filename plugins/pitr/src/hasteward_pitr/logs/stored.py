@@ -71,6 +71,11 @@ class StoredLogs:
         """Return the server's intact dumps, newest first."""
         return self._intact(self.wanted, identifiers)
 
+    def dumps_after(self, chain: LogChain, identifiers: Mapping[str, str]) -> list[SnapshotEntry]:
+        """Return the server's dumps with data that were begun after the chain's end, newest first."""
+        dumps = self.dumps_of(identifiers)
+        return [dump for dump in dumps if chain.precedes(dump.snapshot) and not dump.snapshot.empty]
+
     def _intact(self, wanted: SnapshotFilter, identifiers: Mapping[str, str]) -> list[SnapshotEntry]:
         return [
             entry

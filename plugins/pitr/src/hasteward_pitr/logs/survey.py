@@ -11,7 +11,9 @@ from hasteward.domain.snapshots.branch import BranchPosition
 from hasteward.domain.snapshots.identity import Identity, IdentityMatch, describe, match_identity
 from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.log_chains import LogChain
+from hasteward.domain.snapshots.relation import Relation, relate
 from hasteward.domain.snapshots.selection import Selection
+from hasteward.domain.snapshots.tags import tag_text
 from hasteward.domain.suggestion import Suggestion
 from hasteward.pipelines.snapshots.ownership import read_identity
 from hasteward.plugins import Engine
@@ -26,6 +28,7 @@ from hasteward_pitr.logs.stored import StoredLogs
 
 #: the refusals of an engine which show that the log lacks changes from now on
 _LOG_IS_INCOMPLETE = frozenset({"recovery.off", "recovery.log_filtered"})
+_BEHIND_DUMP = "the server is behind a later backup, as on an older copy of its volume"
 
 
 @dataclass(frozen=True, slots=True)
@@ -157,7 +160,7 @@ class LogSurveyor:
         source = self._source_of(chain.last.member)
         broken = _find_break(source, chain)
         if not broken and stored.has_base_backups:
-            broken = _fork_before_base(source, chain)
+            broken = _fork_before_base(source, chain) or self._behind_dump(source, chain)
         if broken:
             stored.require_whole()
         elif stored.is_whole and not chain.base_of_end(stored.listing):
@@ -167,6 +170,22 @@ class LogSurveyor:
         ending = self.ending(server, chain, broken, source)
         newer = search.next_base(source, chain, ending.verdict)
         return self._with_base(ending, newer, search.reason)
+
+    def _behind_dump(self, source: LogSource, chain: LogChain) -> LogBreak | None:
+        """Return a break if the server has gone back to between the chain's end and a later dump.
+
+        The break lasts, because the server's position soon passes that of the dump again.
+        """
+        broken = LogBreak(_BEHIND_DUMP, has_data=False)
+        if any(found.record.reason == _BEHIND_DUMP for found in chain.own_breaks):
+            return broken
+        if not provides(source, LogEvidence) or source.boot == tag_text(chain.last_snapshot.tags.boot):
+            return None
+        self._stored.require_whole()
+        timeline = self._stored.timeline
+        server = timeline.live_state(Identity(source.identifiers, branch=source.branch, boot=source.boot))
+        dumps = map(timeline.backup_data, self._stored.dumps_after(chain, source.identifiers))
+        return broken if any(relate(dump.state, server) is Relation.UNKNOWN for dump in dumps) else None
 
     def ending(self, server: ServerFacts, chain: LogChain, broken: LogBreak, source: LogSource) -> ChainEnds:
         """Ask the server what it holds, and judge whether it has the data of the broken chain."""
