@@ -441,6 +441,13 @@ class _Search:
             spans_it = chain.named_bases[-1].time <= snapshot.time and not chain.precedes(snapshot)
             if spans_it and chain.is_of(snapshot.identifiers) and not self._is_of_other_branch(chain, backup):
                 return chain
+        # The first base backup follows the dump.
+        for chain in reversed(self._holdings.chains):
+            is_later = (
+                chain.base_backups and chain.is_of(snapshot.identifiers) and not chain.precedes(snapshot)
+            )
+            if is_later and relate(backup.state, self._timeline.chain_state(chain)).is_unbroken:
+                return chain
         return None
 
     def _last_chain_before(self, backup: RestorableData) -> LogChain | None:
