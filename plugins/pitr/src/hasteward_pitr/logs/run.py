@@ -256,16 +256,17 @@ class _LogRun:
         has_other_logs = len(self.stored.chains_of(self.server.identifiers)) < len(self.stored.chains)
         return wanted if has_other_logs or len(own) < len(self.stored.dumps_of({})) else None
 
-    def _is_dumped_as_it_is(self, survey: ChainEnds) -> bool:
-        """Return whether somebody has dumped the server since the break. An earlier dump may be lost too."""
+    def _dump_as_it_is(self, survey: ChainEnds) -> SnapshotEntry | None:
+        """Return the dump that somebody has made since the break. An earlier dump may be lost too."""
         chain = survey.chain
         dump = next(iter(self.stored.dumps_after(chain, self.server.identifiers)), None)
         if dump is None:
-            return False
+            return None
         is_in_doubt = chain.open_break is not None and made_at(dump.snapshot) < made_at(
             chain.open_break.snapshot
         )
-        return not may_lack_dump(self.stored.timeline, dump, survey.live, is_in_doubt=is_in_doubt)
+        may_lack = may_lack_dump(self.stored.timeline, dump, survey.live, is_in_doubt=is_in_doubt)
+        return None if may_lack else dump
 
     def _begin(self, first: FoundBase) -> LogsResult:
         """Start a new chain from a backup."""
@@ -393,8 +394,16 @@ class _LogRun:
 
         Without evidence that the server has that data, the run waits until somebody has dumped the server.
         """
-        is_wanted = survey.verdict.has_data or self._is_dumped_as_it_is(survey)
-        is_pausing = self.options.may_back_up and not self._is_backup_allowed()
+        dump = self._dump_as_it_is(survey)
+        is_wanted = survey.verdict.has_data or dump is not None
+        # The report of a break says that a dump lets the logs go on, so each dump allows one attempt.
+        attempts = (
+            found.snapshot
+            for found in self.stored.breaks_found_on(self.server.identifiers)
+            if found.record.tries_backup
+        )
+        is_asked = dump is not None and all(made_at(attempt) < made_at(dump.snapshot) for attempt in attempts)
+        is_pausing = self.options.may_back_up and not (is_asked or self._is_backup_allowed())
         backs_up = is_wanted and survey.source is not None and not (is_pausing or survey.live.empty)
         self._record(survey, tries_backup=backs_up)
         if not backs_up:
