@@ -347,7 +347,15 @@ class Timeline:
             if not following:
                 continue
             follows = not breaks and relate(suspect.state, following[0].state).is_unbroken
-            if not (follows or self._is_kept_by(suspect, following)):
+            compared = suspect
+            if (
+                suspect.chain
+                and suspect.chain.base_backups
+                and any(found.record.has_lost_data for found in breaks)
+            ):
+                # The log has shown a loss, and another timeline can have the same number.
+                compared = replace(suspect, state=replace(suspect.state, position=None))
+            if not (follows or self._is_kept_by(compared, following)):
                 yield Doubt(suspect, following[0].time)
 
     def _is_kept_by(self, data: RestorableData, following: Sequence[RestorableData]) -> bool:

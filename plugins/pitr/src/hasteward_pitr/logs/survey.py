@@ -195,18 +195,22 @@ class LogSurveyor:
         )
         if provides(source, LogEvidence):
             live = replace(live, branch=source.branch, boot=source.boot)
-        verdict = judge_break(self._stored.timeline, chain, live, is_in_log=bool(broken.has_data))
+        verdict = self._judge(chain, live, broken)
         return ChainEnds(server, chain, broken, source, live, verdict)
+
+    def _judge(
+        self, chain: LogChain, live: Identity, broken: LogBreak, bases: Collection[str] = ()
+    ) -> BreakVerdict:
+        if self._stored.has_base_backups and broken.has_data is False:
+            # Two promoted servers can give their timelines the same number. Only the log tells them apart.
+            live = replace(live, branch=None)
+        return judge_break(self._stored.timeline, chain, live, is_in_log=bool(broken.has_data), bases=bases)
 
     def _with_base(self, ending: ChainEnds, newer: FoundBase | None, obstacle: str) -> ChainEnds:
         """Add the backup that starts the next chain. The log's seam with it can be the missing evidence."""
         verdict = ending.verdict
         if newer and not verdict.has_data:
-            is_in_log = bool(ending.broken.has_data)
-            timeline = self._stored.timeline
-            verdict = judge_break(
-                timeline, ending.chain, ending.live, is_in_log=is_in_log, bases=[newer.base.run]
-            )
+            verdict = self._judge(ending.chain, ending.live, ending.broken, bases=[newer.base.run])
         return replace(ending, verdict=verdict, newer=newer, obstacle=obstacle)
 
     def _recoveries_in(self, source: LogSource) -> tuple[str, ...]:
