@@ -506,7 +506,9 @@ class _Search:
     ) -> list[SnapshotEntry]:
         """Return the usable backups of the entry's server, and of the servers that are not its namesakes."""
         state = self._timeline.backup_data(entry).state
-        backups = on_branch(self._matching if among is None else among, entry.fork)
+        backups = self._matching if among is None else among
+        if entry.snapshot.tags.type != SnapshotType.BASE:  # Only dumps are sorted into branches.
+            backups = on_branch(backups, entry.fork)
         servers = {other.snapshot.tags.identity: other.snapshot for other in backups}
         namesakes = {
             identity
