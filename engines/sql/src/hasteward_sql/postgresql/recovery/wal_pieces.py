@@ -26,7 +26,7 @@ TRANSACTIONS = "transactions"
 ARCHIVE = "archive"
 #: the details that have the versions of collations begin with this, and end with the provider's letter
 COLLATION = "collation_"
-_SEAM_BYTES = 1024
+SEAM_BYTES = 1024
 
 
 def file_of(timeline: int) -> str:
@@ -90,7 +90,7 @@ class Seam(NamedTuple):
     def of_bytes(cls, start: int, data: bytes) -> Seam | None:
         """Return the seam of some WAL, or None. The zeros after a switch of segments would prove nothing."""
         written = data.rstrip(b"\0")
-        last = written[-_SEAM_BYTES:]
+        last = written[-SEAM_BYTES:]
         return cls(start + len(written) - len(last), len(last), digest_of(last)) if last else None
 
 

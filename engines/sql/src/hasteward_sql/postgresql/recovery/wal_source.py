@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, BinaryIO
@@ -143,6 +143,8 @@ class WalSource:
         live = self.stretches.get(file_of(own.timeline))
         if live is None or live.start != own.start or live.end < own.end:
             raise Refused("is not in the server's history", code="recovery.no_base")
+        if not self._has_wal_at(own.end):
+            raise Refused("is followed by WAL that the server has recycled", code="recovery.no_base")
         return LogPosition(file_of(own.timeline), own.end)
 
     def check(self, saved: LogRange, until: datetime) -> LogBreak | None:
@@ -168,7 +170,7 @@ class WalSource:
             return None if digest_of(b"".join(found)) == seam.digest else _went_back(saved)
         # Without a seam, the next bytes are taken only from a server that has not been replaced meanwhile.
         is_same_start = saved.details.get("boot") == self.boot
-        if (is_same_start or not seam) and self._read(range(saved.end, min(saved.end + 1, self.end))):
+        if (is_same_start or not seam) and self._has_wal_at(saved.end):
             return None
         return LogBreak(_recycled(saved.end), has_data=True)
 
@@ -192,10 +194,22 @@ class WalSource:
             into.truncate()
             is_whole, seam = self.write_piece(span, into)
             if is_whole:
+                seam = self._widened(seam)
                 earlier_seam = last.seam if last and is_same_file else ""
                 details = self.details_of(stretch, span.stop)
                 return LogRange(start.file, span.start, span.stop, str(seam or earlier_seam), details)
         raise Refused(_recycled(offset), code="recovery.log_broken")
+
+    def _widened(self, seam: Seam | None) -> Seam | None:
+        """Extend a short seam backwards. Two servers can end a base backup with the very same record."""
+        if seam is None:
+            return None
+        end = seam.start + seam.length
+        start = max(end - wal_pieces.SEAM_BYTES, seam.start - seam.start % self.history.segment_size)
+        found: list[bytes] = []
+        if start < seam.start and self._read(range(start, end), lambda _, data: found.append(data)):
+            return Seam.of_bytes(start, b"".join(found))
+        return seam
 
     def write_piece(self, span: range, into: BinaryIO) -> tuple[bool, Seam | None]:
         """Write these positions as a piece. Return whether the server still had them all, and their seam."""
@@ -222,7 +236,10 @@ class WalSource:
             details[wal_pieces.ARCHIVE] = archive_name(self.facts["archive"])
         return details
 
-    def _read(self, span: range, take: Any = lambda _position, _data: None) -> bool:
+    def _has_wal_at(self, position: int) -> bool:
+        return self._read(range(position, min(position + 1, self.end)), lambda _position, _data: None)
+
+    def _read(self, span: range, take: Callable[[int, bytes], None]) -> bool:
         return read_wal(self.context, self.server.login, self.history, span, take)
 
     def _warn_of_tail(self, last: LogRange, stretch: Stretch) -> None:
