@@ -1,4 +1,4 @@
-"""The life of a MariaDB or MySQL server, with a hidden truth about what each backup and piece holds.
+"""The life of a MariaDB, MySQL or PostgreSQL, with a hidden truth about what each backup and piece holds.
 
 `moves` says what can happen. `life` plays the moves on one of the `sites`, real or simulated, and keeps the
 `truth`. `ending` then loses the server, and checks:

@@ -10,8 +10,9 @@ from pathlib import Path
 from .histories import play
 from .life import Life
 from .moves import Move, Variant
+from .real_postgresql import PROGRAMS
 from .real_site import real_site
-from .simulated_site import SimulatedSite
+from .simulated_site import simulated_site
 
 _TOOLS = Path(__file__).parents[2] / ".tools" / "bin"
 
@@ -19,14 +20,15 @@ _TOOLS = Path(__file__).parents[2] / ".tools" / "bin"
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.lives", description=__doc__)
     parser.add_argument("--real", action="store_true", help="play it on real servers")
+    parser.add_argument("--postgresql", type=int, choices=list(PROGRAMS), default=15, help="the real version")
     parser.add_argument("variant", type=Variant, choices=list(Variant))
     parser.add_argument("moves", type=Move, choices=list(Move), nargs="+", metavar="move")
     arguments = parser.parse_args()
     if arguments.real:
         os.environ["PATH"] = f"{_TOOLS}{os.pathsep}{os.environ['PATH']}"
-        with real_site(arguments.variant) as site:
+        with real_site(arguments.variant, arguments.postgresql) as site:
             return _show(play(site, arguments.moves))
-    return _show(play(SimulatedSite(arguments.variant), arguments.moves))
+    return _show(play(simulated_site(arguments.variant), arguments.moves))
 
 
 def _show(life: Life) -> int:

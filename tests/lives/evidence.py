@@ -83,13 +83,15 @@ class Evidence:
         return not moves.isdisjoint(PROMOTIONS) or (Move.PURGE in moves and has_new_process)
 
     def _are_gtids_ambiguous(self) -> bool:
+        if self.variant is Variant.POSTGRESQL:
+            return False  # Each promotion begins a timeline.
         if Move.FAILBACK in self._since_piece and not self._piece_has_primarys_gtids:
             # The stand-in's last piece has only GTIDs that the old primary issues, and would issue again
             # after a rollback.
             return True
         # RESET MASTER leaves gtid_slave_pos as it is, and a replica that is set up afterwards never gets it.
         is_promoted = not self._since_piece.isdisjoint(PROMOTIONS)
-        return not self.variant.is_mysql and self._is_reset_since_promotion and is_promoted
+        return self.variant.is_mariadb and self._is_reset_since_promotion and is_promoted
 
     @property
     def is_complete(self) -> bool:

@@ -20,6 +20,7 @@ _WEIGHTS = {
     Move.NAMED: 3,
     Move.LOGS: 18,
     Move.HOURS: 4,
+    Move.CUT_OFF: 4,
     Move.DAMAGE: 1,
     Move.EMPTY: 1,
     Move.EMPTY_TABLES: 1,
@@ -30,6 +31,7 @@ _WEIGHTS = {
     Move.SECOND_JOB: 4,
     Move.RESTORE_BACKUP: 20,
     Move.FAILBACK: 6,
+    Move.LOSSY_FAILOVER: 8,
     Move.RETURN: 4,
     Move.OLDER_FILES: 4,
     Move.OLDER_FILES_WITHOUT_LOGS: 4,
@@ -54,7 +56,7 @@ def play_seeded(site: Site, seed: int, *, longest: int, without: frozenset[Move]
     dice = random.Random(seed)  # noqa: S311  it must be repeatable
     if seed % 3 == 0:
         without |= LOSSES
-    moves = [move for move in Move if move not in without for _ in range(_WEIGHTS.get(move, 2))]
+    moves = [move for move in site.variant.moves if move not in without for _ in range(_WEIGHTS.get(move, 2))]
     drawn = iter(lambda: dice.choice(moves), None)
     life = Life(site)
     for _ in range(dice.randint(longest // 4, longest)):
@@ -75,9 +77,9 @@ def shortened(life: Life, new_site: Callable[[Variant], Site]) -> Life:
     return life
 
 
-def report(life: Life, *, is_real: bool = False) -> str:
+def report(life: Life, *flags: str) -> str:
     """Return the faults of a life, and the command that plays it again."""
-    arguments = [*(["--real"] if is_real else []), life.site.variant, *life.moves]
+    arguments = [*flags, life.site.variant, *life.moves]
     return "\n".join([f"{_REPLAY} {' '.join(arguments)}", *life.faults])
 
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
 from .evidence import PROMOTIONS, Evidence
-from .moves import Move
+from .moves import Move, Variant
 from .sites import FIRST_DATABASES, WIKI, Commit, LogsAnswer, Restore, RestoreAnswer, Site
 from .truth import Data, Kind, Truth
 
@@ -24,6 +24,7 @@ LOSSES = frozenset(
     {
         Move.DAMAGE,
         Move.RETURN,
+        Move.LOSSY_FAILOVER,
         Move.OLDER_FILES,
         Move.OLDER_FILES_WITHOUT_LOGS,
         Move.EMPTY,
@@ -39,6 +40,7 @@ class Machine:
     """The truth about one server.
 
     `files` is what the copy of its data directory holds, and `before_restore` what an undo brings back.
+    `of_replica` is what its replica holds, if that is cut off.
     """
 
     data: Data = field(default_factory=Data)
@@ -47,6 +49,7 @@ class Machine:
     has_backup: bool = False
     files: Data | None = None
     before_restore: Data | None = None
+    of_replica: Data | None = None
 
 
 class Life:
@@ -54,7 +57,7 @@ class Life:
 
     def __init__(self, site: Site) -> None:
         self.site = site
-        self.truth = Truth(site.variant.has_identifier)
+        self.truth = Truth(site.variant.has_identifier, has_timelines=site.variant is Variant.POSTGRESQL)
         self.moves: list[Move] = []
         self.answers: list[tuple[str, object]] = []
         self.faults: list[str] = []
@@ -101,10 +104,13 @@ class Life:
             Move.NAMED: has_data and Move.DAMAGE not in self.moves,
             Move.SECOND_JOB: any(commit.database == WIKI for commit in primary.data.commits),
             Move.RESTORE_BACKUP: has_logs and not has_data,
-            Move.LOGS: has_backup,
+            # PostgreSQL's log job makes base backups of its own.
+            Move.LOGS: has_backup or self.site.variant is Variant.POSTGRESQL,
             Move.DAMAGE: has_data and has_backup and {Move.DAMAGE, Move.NAMED}.isdisjoint(self.moves),
             Move.EXCLUDE: self._has_unread_notes and Move.EXCLUDE not in self.moves,
             Move.FAILOVER: has_data and is_sound,
+            Move.CUT_OFF: has_data and primary.of_replica is None,
+            Move.LOSSY_FAILOVER: primary.of_replica is not None,
             Move.FAILBACK: self._can_fail_back and is_sound,
             Move.RETURN: self._standby is not None,
             Move.SAVE_FILES: has_data and is_sound,
@@ -122,7 +128,7 @@ class Life:
             Move.USE_COPY: Kind.WHOLE_BACKUP in copied,
             Move.PRUNE: has_backup,
         }
-        return conditions.get(move, True)
+        return move in self.site.variant.moves and conditions.get(move, True)
 
     def play(self, move: Move) -> None:  # noqa: C901, PLR0912  one case for each kind of move
         assert self.allows(move), f"{move} is not possible after: {' '.join(self.moves)}"
@@ -157,7 +163,7 @@ class Life:
                 self.are_notes_given_up = True
             case Move.COPY | Move.USE_COPY | Move.PRUNE:
                 self._tend_repository(move)
-            case Move.FAILOVER | Move.FAILBACK | Move.RETURN:
+            case Move.FAILOVER | Move.LOSSY_FAILOVER | Move.FAILBACK | Move.RETURN:
                 self._change_primary(move)
             case Move.EMPTY | Move.EMPTY_TABLES | Move.INSTALLED:
                 self._replace_servers(move)
@@ -192,23 +198,33 @@ class Life:
             case Move.PURGE:
                 server.purge_log()
                 self._can_fail_back = False
+            case Move.CUT_OFF:
+                server.cut_off_replica()
+                machine.of_replica = machine.data
             case Move.SAVE_FILES:
                 server.save_files()
                 machine.files = machine.data
             case _:
                 assert machine.files
                 server.put_files_back(with_logs=move is Move.OLDER_FILES)
-                self.primary = replace(machine, data=machine.files, is_damaged=False, before_restore=None)
+                self.primary = replace(
+                    machine, data=machine.files, is_damaged=False, before_restore=None, of_replica=None
+                )
                 self._can_fail_back = False
 
     def _change_primary(self, move: Move) -> None:
         former = self.primary
-        former.before_restore = None
+        of_replica = former.of_replica
+        former.before_restore = former.of_replica = None
         self._can_fail_back = move in PROMOTIONS
         match move:
             case Move.FAILOVER:
                 self.site.fail_over()
                 self.primary, self._standby = Machine(former.data), former
+            case Move.LOSSY_FAILOVER:
+                assert of_replica
+                self.site.fail_over(is_behind=True)
+                self.primary, self._standby = Machine(of_replica), former
             case Move.FAILBACK:
                 assert self._standby
                 self.site.fail_back()
@@ -269,6 +285,7 @@ class Life:
         self._judge_log_job(answer)
         if answer.has_backed_up:
             self._note_saved(Kind.WHOLE_BACKUP)
+        if answer.has_backed_up or (answer.has_base_backup and answer.reports_break):
             self._pause_ends = self.site.now() + _PAUSE
         self._evidence.note_log_run()
         if answer.is_saved:
@@ -293,7 +310,13 @@ class Life:
         # After a crash or an undo, it backs up a server whose own chain goes on, perhaps from a new backup.
         newest = self.truth.newest(Kind.WHOLE_BACKUP, Kind.LOGS)
         is_hidden_already = newest is not None and newest.data.lacks(lost)
-        hides_loss = lost and answer.has_backed_up and answer.reports_break and not is_hidden_already
+        # A base backup may follow a dump of any size, as a chain of binary logs may begin with one.
+        last = self.truth.saved[-1]
+        follows_dump = last.kind is not Kind.LOGS and (
+            last.is_excused or not self.primary.data.lacks(last.data.commits)
+        )
+        backs_up = answer.has_backed_up or (answer.has_base_backup and not follows_dump)
+        hides_loss = lost and backs_up and answer.reports_break and not is_hidden_already
         if hides_loss and not (last_piece.is_excused or self._has_asked_for_latest):
             self.faults.append(f"the log job backs up a server that lacks the saved {sorted(lost)}")
 

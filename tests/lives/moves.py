@@ -13,6 +13,18 @@ class Variant(StrEnum):
     MARIADB_WITHOUT_ID = "mariadb-without-id"
     MYSQL = "mysql"
     MYSQL_WITHOUT_GTIDS = "mysql-without-gtids"
+    #: the positions on its timelines stand for GTIDs
+    POSTGRESQL = "postgresql"
+
+    @property
+    def is_mariadb(self) -> bool:
+        return self in {Variant.MARIADB, Variant.MARIADB_WITHOUT_ID}
+
+    @property
+    def moves(self) -> list[Move]:
+        """The moves that are played on this kind of server."""
+        others = _ONLY_WITH_BINLOGS if self is Variant.POSTGRESQL else _ONLY_WITH_WAL
+        return [move for move in Move if move not in others]
 
     @property
     def is_mysql(self) -> bool:
@@ -61,8 +73,12 @@ class Move(StrEnum):
     #: all log files are removed, saved or not
     PURGE = "purge"
 
-    #: a new replica with all commits is promoted, and the old primary becomes the standby
+    #: a replica with all commits is promoted, and the old primary becomes the standby
     FAILOVER = "failover"
+    #: the replica gets no more commits
+    CUT_OFF = "cut-off"
+    #: the primary fails, and that replica is promoted
+    LOSSY_FAILOVER = "lossy-failover"
     #: the standby replicates what it lacks, and is promoted
     FAILBACK = "failback"
     #: the standby is taken for the primary, although it has not caught up
@@ -92,6 +108,10 @@ class Move(StrEnum):
     USE_COPY = "use-copy"
     #: with a policy that keeps only the last backup, and logs and losses for as long as by default
     PRUNE = "prune"
+
+
+_ONLY_WITH_WAL = frozenset({Move.CUT_OFF, Move.LOSSY_FAILOVER})
+_ONLY_WITH_BINLOGS = frozenset({Move.DAMAGE, Move.EXCLUDE, Move.RESET, Move.OLDER_FILES_WITHOUT_LOGS})
 
 
 def history(text: str) -> list[Move]:

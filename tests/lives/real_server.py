@@ -40,8 +40,11 @@ class RealServer:
         self._replicated_until = ("", "")
 
     @property
-    def via(self) -> str:
-        return " ".join(self._server.prefix)
+    def settings(self) -> dict[str, str | int]:
+        """How hasteward reaches the server."""
+        db_type = "mysql" if self.variant.is_mysql else "mariadb"
+        over_tcp = {} if self.variant.has_identifier else {"db_host": "127.0.0.1", "db_port": self.port}
+        return {"db_type": db_type, "db_user": "root", "via": " ".join(self._server.prefix), **over_tcp}
 
     def create(self) -> None:
         """Start the server for the first time."""

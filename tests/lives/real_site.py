@@ -9,6 +9,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from abc import ABC, abstractmethod
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
@@ -20,6 +21,7 @@ from typing import Any
 from hasteward_lab.conformance import Hasteward, cheap_repository
 
 from .moves import Variant
+from .real_postgresql import PROGRAMS, RealPostgreSQL
 from .real_server import RealServer
 from .sites import (
     INCOMPLETE,
@@ -32,23 +34,27 @@ from .sites import (
     RestoreAnswer,
     StatusAnswer,
 )
-from .suggestions import offers_in, restore_of
+from .suggestions import Numbers, offers_in, restore_of
 
 PROGRAM = os.environ.get("SEQUENCE_PROGRAM") or str(Path(sys.executable).with_name("hasteward"))
 
 _PASSWORD = "of the repository"
+_DUMP, _BASE = "backup", "base"
 _CLUSTER = ("-c", "db")
 _LOG_JOB = ("backup", *_CLUSTER, "--method", "logs", "--restart-chain", "--schedule", "*/5 * * * *")
 _KEEP_ONLY_THE_LAST = ("--keep-last=1", "--keep-daily=0", "--keep-weekly=0", "--keep-monthly=0")
 
 
 @contextmanager
-def real_site(variant: Variant) -> Iterator[RealSite]:
+def real_site(variant: Variant, postgresql: int = 15) -> Iterator[BinlogSite | WalSite]:
     with tempfile.TemporaryDirectory(prefix="hsl-", dir="/tmp") as name, ExitStack() as servers:
-        yield RealSite(variant, Path(name), servers)
+        if variant is Variant.POSTGRESQL:
+            yield WalSite(PROGRAMS[postgresql], Path(name), servers)
+        else:
+            yield BinlogSite(variant, Path(name), servers)
 
 
-class RealSite:
+class RealSite[Server: (RealServer, RealPostgreSQL)](ABC):
     """Implements `Site`. It prints each command and its messages, which a failed test then shows."""
 
     def __init__(self, variant: Variant, folder: Path, servers: ExitStack) -> None:
@@ -64,32 +70,18 @@ class RealSite:
         # for the user of the scratch server
         folder.chmod(0o755)
         (folder / "tmp").chmod(0o1777)
-        #: the runs that have made a backup, oldest first; unlike ids, they are the same in the copy
-        self._backup_runs: list[str] = []
+        #: the run and the type of each backup, oldest first; unlike ids, they are the same in the copy
+        self._backup_runs: list[tuple[str, str]] = []
+        self._moments: list[str] = []
         self._exclusion: tuple[str, ...] = ()
-        self.primary = self._new_server(server_id=1)
-        self._standby: RealServer | None = None
+        self.primary = self._new_server()
+        self._standby: Server | None = None
 
     def now(self) -> datetime:
         return datetime.now(UTC)
 
     def wait(self, period: timedelta) -> None:
         raise NotImplementedError("the clock of a real server cannot be set")
-
-    def fail_over(self) -> None:
-        server_ids = [server.server_id for server in (self.primary, self._standby) if server]
-        if self._standby:
-            self._standby.destroy()
-        self._standby = self._new_server(server_id=max(server_ids) + 1)
-        self._standby.load_from(self.primary)
-        self.primary.step_down_for(self._standby)
-        self.swap_servers()
-
-    def fail_back(self) -> None:
-        assert self._standby
-        self._standby.catch_up_with(self.primary)
-        self.primary.step_down_for(self._standby)
-        self.swap_servers()
 
     def swap_servers(self) -> None:
         assert self._standby
@@ -101,7 +93,7 @@ class RealSite:
         shutil.rmtree(self._folder / "home")
         (self._folder / "home").mkdir()
         self._standby = None
-        self.primary = self._new_server(server_id=1)
+        self.primary = self._new_server()
 
     def exclude_notes(self) -> None:
         self._exclusion = ("--exclude-table-data", f"shop.{NOTES}")
@@ -112,7 +104,7 @@ class RealSite:
         data = answer["data"] or {}
         if not data.get("snapshot"):
             return BackupAnswer(is_saved=False)
-        self._backup_runs.append(answer["runId"])
+        self._backup_runs.append((answer["runId"], _DUMP))
         return BackupAnswer(is_saved=True, reports_fork=any("fork" in gap["code"] for gap in data["gaps"]))
 
     def save_logs(self) -> LogsAnswer:
@@ -121,19 +113,21 @@ class RealSite:
         logs = (answer["data"] or {}).get("logs")
         if not logs:
             return LogsAnswer(is_saved=False, is_refused=True)
-        if logs["backup"]:
-            self._backup_runs.append(answer["runId"])
+        listed = self._runs_by_id(self._repository).values() if logs["backup"] else ()
+        made = [kind for kind in (_DUMP, _BASE) if (answer["runId"], kind) in listed]
+        self._backup_runs += [(answer["runId"], kind) for kind in made]
         return LogsAnswer(
             is_saved=logs["until"] is not None,
             reports_break=any(error["code"] == "logs.broken" for error in answer["errors"]),
-            has_backed_up=bool(logs["backup"]),
+            has_backed_up=_DUMP in made,
+            has_base_backup=_BASE in made,
             offers=self._offers_in(answer["errors"], self._repository),
         )
 
     def restore(self, restore: Restore) -> RestoreAnswer:
         repository = self._copy if restore.from_copy else self._repository
         command = ("restore", *_CLUSTER, *self._flags_of(restore, repository))
-        dry_run = None if restore.snapshot else self._run(*command, "--dry-run")
+        dry_run = None if restore.snapshot or restore.moment else self._run(*command, "--dry-run")
         answer = self._run(*command, "--yes")
         is_restored = bool((answer["data"] or {}).get("restored"))
         if dry_run and is_restored:
@@ -182,12 +176,9 @@ class RealSite:
             folder.with_suffix(".before").rename(folder)
         self._backup_runs = backup_runs
 
-    def _new_server(self, *, server_id: int) -> RealServer:
-        folder = self._folder / next(self._names)
-        server = RealServer(self.variant, folder, server_id=server_id, template=self._folder / "template")
-        self._servers.callback(server.destroy)
-        server.create()
-        return server
+    @abstractmethod
+    def _new_server(self) -> Server:
+        """Start an empty server."""
 
     def _run(self, *argv: str) -> Any:
         """Run a command on the primary, and return its JSON document."""
@@ -210,15 +201,7 @@ class RealSite:
         return answer
 
     def _write_config(self) -> Path:
-        settings: dict[str, str | int] = {
-            "engine": "standalone",
-            "namespace": "here",
-            "db_type": "mysql" if self.variant.is_mysql else "mariadb",
-            "db_user": "root",
-            "via": self.primary.via,
-        }
-        if not self.variant.has_identifier:
-            settings |= {"db_host": "127.0.0.1", "db_port": self.primary.port}
+        settings = {"engine": "standalone", "namespace": "here", **self.primary.settings}
         file = self._folder / "config.toml"
         lines = [f"{name} = {json.dumps(value)}\n" for name, value in settings.items()]
         file.write_text("".join(["[clusters.db]\n", *lines]))
@@ -238,13 +221,19 @@ class RealSite:
             print(f"  passed over: {line}")
             assert line["command"] in notes
             assert line["routine"] or line["command"] in warnings
-            restore = restore_of(line["command"], partial(self._number_of, repository))
+            restore = restore_of(line["command"], self._numbers(repository))
             yield Offer(restore, line["routine"], datetime.fromisoformat(line["time"]), line["reason"])
+        forks = [warning for warning in answer["warnings"] if warning["code"] == "recovery.fork"]
+        of_engine = [warning for warning in forks if "--keep-server" in warning["message"]]
+        yield from self._offers_in(of_engine, repository)
 
     def _offers_in(self, messages: Any, repository: Path) -> tuple[Offer, ...]:
         """Return the restores that errors, warnings or the reasons of a status suggest."""
         texts = [message.get(field) or "" for message in messages for field in ("message", "next", "hint")]
-        return offers_in(texts, partial(self._number_of, repository))
+        return offers_in(texts, self._numbers(repository))
+
+    def _numbers(self, repository: Path) -> Numbers:
+        return Numbers(partial(self._number_of, repository), self._moments)
 
     def _number_of(self, repository: Path, short_id: str) -> int:
         return self._backup_runs.index(self._runs_by_id(repository)[short_id]) + 1
@@ -253,6 +242,8 @@ class RealSite:
         flags = ["--backups-path", str(repository), *_each("--database", restore.databases)]
         if restore.at_latest:
             flags += ["--at", "latest"]
+        if restore.moment:
+            flags += ["--at", self._moments[restore.moment - 1]]
         if restore.snapshot:
             ids = {run: short_id for short_id, run in self._runs_by_id(repository).items()}
             flags += ["--snapshot", ids[self._backup_runs[restore.snapshot - 1]]]
@@ -262,16 +253,73 @@ class RealSite:
             flags.append("--force")
         return flags
 
-    def _runs_by_id(self, repository: Path) -> dict[str, str]:
-        """Return the run of each backup in a repository, by the backup's short id."""
-        command = ["restic", "-r", str(repository), "snapshots", "--json", "--no-lock", "--tag=type=backup"]
+    def _runs_by_id(self, repository: Path) -> dict[str, tuple[str, str]]:
+        """Return the run and the type of each backup in a repository, by the backup's short id."""
+        types = [f"--tag=type={kind}" for kind in (_DUMP, _BASE)]
+        command = ["restic", "-r", str(repository), "snapshots", "--json", "--no-lock", *types]
         done = subprocess.run(command, env=self._tool.environment, capture_output=True, check=True)
-        return {
-            snapshot["short_id"]: tag.removeprefix("run=")
-            for snapshot in json.loads(done.stdout)
-            for tag in snapshot["tags"]
-            if tag.startswith("run=")
-        }
+        runs = {}
+        for snapshot in json.loads(done.stdout):
+            tags = dict(tag.partition("=")[::2] for tag in snapshot["tags"])
+            runs[snapshot["short_id"]] = (tags["run"], tags["type"])
+        return runs
+
+
+class BinlogSite(RealSite[RealServer]):
+    """MariaDB or MySQL. The standby goes on running."""
+
+    def fail_over(self, *, is_behind: bool = False) -> None:
+        assert not is_behind
+        server_ids = [server.server_id for server in (self.primary, self._standby) if server]
+        if self._standby:
+            self._standby.destroy()
+        self._standby = self._new_server(server_id=max(server_ids) + 1)
+        self._standby.load_from(self.primary)
+        self.primary.step_down_for(self._standby)
+        self.swap_servers()
+
+    def fail_back(self) -> None:
+        assert self._standby
+        self._standby.catch_up_with(self.primary)
+        self.primary.step_down_for(self._standby)
+        self.swap_servers()
+
+    def _new_server(self, *, server_id: int = 1) -> RealServer:
+        folder = self._folder / next(self._names)
+        server = RealServer(self.variant, folder, server_id=server_id, template=self._folder / "template")
+        self._servers.callback(server.destroy)
+        server.create()
+        return server
+
+
+class WalSite(RealSite[RealPostgreSQL]):
+    """PostgreSQL. The standby is stopped until it is needed."""
+
+    def __init__(self, programs: Path, folder: Path, servers: ExitStack) -> None:
+        self._programs = programs
+        super().__init__(Variant.POSTGRESQL, folder, servers)
+
+    def fail_over(self, *, is_behind: bool = False) -> None:
+        if self._standby:
+            self._standby.destroy()
+        self.primary, self._standby = self.primary.promote_replica(is_behind=is_behind), self.primary
+        self._servers.callback(self.primary.destroy)
+
+    def fail_back(self) -> None:
+        assert self._standby
+        self._standby.take_over_from(self.primary)
+        super().swap_servers()
+
+    def swap_servers(self) -> None:
+        self.primary.stop()
+        super().swap_servers()
+        self.primary.start()
+
+    def _new_server(self) -> RealPostgreSQL:
+        server = RealPostgreSQL(self._programs, self._folder / next(self._names))
+        self._servers.callback(server.destroy)
+        server.create()
+        return server
 
 
 def _passed_over_commands(answer: Any) -> list[str]:

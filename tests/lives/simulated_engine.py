@@ -23,30 +23,35 @@ from hasteward import (
 )
 from hasteward_sql.mysql.recovery.log_source import CREATED, find_break
 
-from .simulated_server import Event, LogFile, SimulatedServer, Tables
+from .simulated_server import Event, LogFile, Record, SimulatedServer, Tables
 from .sites import DATABASES
 
 DUMP_FILE = "dump"
+_NOWHERE = LogPosition("", 0)
 
 
 @dataclass(frozen=True)
 class Dump:
-    """What backup `number` holds. It was made at `position` of the log file that begins with `header`."""
+    """What backup `number` holds. It was made at `position` of the binary log that begins with `header`."""
 
     number: int
     tables: Tables
     selection: Selection
     lacks_notes: bool
-    position: LogPosition
-    header: Event
+    position: LogPosition = _NOWHERE
+    header: Event | None = None
 
 
 @dataclass
 class Contents:
-    """What the snapshots hold: the dumps by their run, and the events of each piece by its tag `details`."""
+    """What the snapshots hold: the dumps by their run, and the events of each piece by its tag `details`.
+
+    A base backup counts as a dump of all. A piece of WAL has the keys of its `records`.
+    """
 
     dumps: dict[str, Dump] = field(default_factory=dict)
     ranges: list[tuple[Event, ...]] = field(default_factory=list)
+    records: dict[bytes, Record] = field(default_factory=dict)
 
     def events_of(self, saved: LogRange) -> tuple[Event, ...]:
         return self.ranges[int(saved.details["events"])]

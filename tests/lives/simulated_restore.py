@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from datetime import datetime
 from typing import NamedTuple
 
 from hasteward import RecoveryOptions, RecoveryTarget, Refused, RestoreOptions, SavedChain, Selection
@@ -16,15 +18,15 @@ from hasteward.pipelines.restore.later_logs import LaterLogsGate
 from hasteward.pipelines.restore.origin import origin_of
 from hasteward.pipelines.snapshots.catalog import holdings_of
 from hasteward.pipelines.snapshots.dump_choice import choose_point
-from hasteward_pitr.recover.hints import suggesting_alternatives
+from hasteward_pitr.recover.hints import suggesting_alternatives, target_flags
 from hasteward_pitr.recover.history import ClusterHistory
 from hasteward_pitr.recover.saved_logs import SavedRoute
 
 from .simulated_engine import Contents, SimulatedLog
+from .simulated_postgresql import SimulatedPostgreSQL
 from .simulated_server import Notes, SimulatedServer, Tables, replayed
 
 COMMAND = "hasteward restore"
-_TO_END = RecoveryTarget(latest=True)
 
 
 @dataclass
@@ -41,20 +43,24 @@ class HostState:
 
 
 class Choice(NamedTuple):
-    """The `tables` that a restore loads. They come from the backup `base`, and have the saved `states`."""
+    """The `tables` that a restore loads. They come from the backup `base`, and have the saved `states`.
+
+    `forks` are the engine's notes on the timelines that it has left.
+    """
 
     point: RecoveryPoint
     base: SnapshotEntry
     tables: Tables
     states: frozenset[str]
+    forks: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True)
-class SimulatedRestore:
+class SimulatedRestore[Server: (SimulatedServer, SimulatedPostgreSQL)](ABC):
     """`snapshot` is an id, or ``latest``. Like the command, the methods raise the errors of hasteward."""
 
     history: ClusterHistory
-    server: SimulatedServer
+    server: Server
     contents: Contents
     host_state: HostState
     snapshot: str
@@ -85,22 +91,22 @@ class SimulatedRestore:
             gate.require_none(point, COMMAND, self.databases)
         return self._backup_alone(point)
 
-    def choose_logs(self) -> Choice:
-        command = f"{COMMAND} --at latest"
+    def choose_logs(self, time: datetime | None) -> Choice:
+        target = RecoveryTarget(time, latest=time is None)
+        command = f"{COMMAND} {target_flags(RecoveryOptions(target))}"
         route = SavedRoute(
             self.history,
-            _TO_END,
+            target,
             self.host_state,
             self.snapshot,
             command,
             self.force,
             selection=Selection(self.databases),
         )
-        with suggesting_alternatives(self.history, RecoveryOptions(_TO_END), COMMAND):
+        with suggesting_alternatives(self.history, RecoveryOptions(target), COMMAND):
             if choice := self._replay(route):
                 newer = route.point.newer_part
-                selected = Selection.of(newer.entry.snapshot.selection) if newer else None
-                if newer and selected and all(map(selected.holds, choice.tables.databases)):
+                if newer and self._has_all(newer, choice):
                     return self._backup_alone(newer)
                 self._require_exact(choice, command)
                 return choice._replace(
@@ -138,6 +144,23 @@ class SimulatedRestore:
 
         states = origin_of(point.entry, RestoreOptions(), states=point.states, refilled=None).states
         return Choice(point, point.entry, self.contents.dumps[point.entry.snapshot.tags.run].tables, states)
+
+    @abstractmethod
+    def _replay(self, route: SavedRoute) -> Choice | None:
+        """Return what the engine recovers, or None if it refuses."""
+
+    @abstractmethod
+    def _has_all(self, backup: RecoveryPoint, choice: Choice) -> bool:
+        """Return whether the engine knows that a backup selects every database of the logs."""
+
+
+@dataclass(frozen=True)
+class SimulatedBinlogRestore(SimulatedRestore[SimulatedServer]):
+    """Replays events onto a dump."""
+
+    def _has_all(self, backup: RecoveryPoint, choice: Choice) -> bool:
+        selected = Selection.of(backup.entry.snapshot.selection)
+        return bool(selected) and all(map(selected.holds, choice.tables.databases))
 
     def _replay(self, route: SavedRoute) -> Choice | None:
         """Like the real engine, prefer the server's own log if it continues or follows the saved logs."""

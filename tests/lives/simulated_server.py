@@ -6,7 +6,9 @@ import copy
 import itertools
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
+from datetime import datetime
 from enum import Enum, auto
+from typing import NamedTuple
 
 from hasteward import BranchPosition, Identity, Known, Selection
 from hasteward.domain.snapshots.log_pieces import LogPosition
@@ -61,6 +63,13 @@ class Event:
     closes_file: bool = False
     is_undo: bool = False
     serial: int = field(default_factory=lambda: next(_serials))
+
+
+class Record(NamedTuple):
+    """An event in PostgreSQL's WAL."""
+
+    event: Event
+    time: datetime
 
 
 def replayed(tables: Tables, events: Iterable[Event]) -> Tables:

@@ -5,16 +5,19 @@ from __future__ import annotations
 import functools
 import itertools
 import json
-from collections.abc import Iterator
+from abc import ABC, abstractmethod
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
+from typing import Any
 
 from made_engines import made_engine
 
 from hasteward import ClusterRef, Gap, HastewardError, Selection
 from hasteward.domain.backups.naming import Naming
 from hasteward.domain.backups.retention_policy import Policy
+from hasteward.domain.moment import parse_moment
 from hasteward.domain.recovery.request import LATEST
 from hasteward.domain.snapshots.gaps import FORKED, NO_GAPS, UNREAD_TABLE, gaps_tag, new_gap
 from hasteward.domain.snapshots.identity import to_tag
@@ -42,17 +45,22 @@ from hasteward_commands.copy.rules import missing_backups
 from hasteward_commands.fleet.rules import assess_backups
 from hasteward_commands.fleet.saved_logs import assess_logs
 from hasteward_commands.prune.leftovers import leftovers
-from hasteward_commands.prune.log_rules import decide_logs
+from hasteward_commands.prune.log_rules import decide_base_backups, decide_logs
 from hasteward_commands.prune.rules import decide, keep_bases, snapshots_of
 from hasteward_monitoring.scheduling.attention import attention_reasons
+from hasteward_pitr.logs.base_backup import FORMAT
 from hasteward_pitr.logs.run import LogsOptions, save_logs
 from hasteward_pitr.recover.history import ClusterHistory
+from hasteward_sql.postgresql.recovery.history import BaseBackup
+from hasteward_sql.postgresql.recovery.wal_pieces import TRANSACTIONS, SavedBase
 from hasteward_testing.clock import VirtualClock
 
 from .moves import Variant
 from .simulated_engine import DUMP_FILE, Contents, Dump, SimulatedEngine
-from .simulated_restore import Choice, HostState, SimulatedRestore
+from .simulated_postgresql import SimulatedPostgreSQL
+from .simulated_restore import Choice, HostState, SimulatedBinlogRestore, SimulatedRestore
 from .simulated_server import Notes, SimulatedServer, Tables
+from .simulated_wal import SimulatedWalEngine, SimulatedWalRestore
 from .sites import (
     NEWER_LOGS,
     NOTES,
@@ -63,20 +71,21 @@ from .sites import (
     RestoreAnswer,
     StatusAnswer,
 )
-from .suggestions import offers_in
+from .suggestions import Numbers, offers_in, restore_of
 
 _CLUSTER = ClusterRef("simulated", "here", "db")
 _PATH = data_path(_CLUSTER, DUMP_FILE)
 _KEEP_ONLY_THE_LAST = Policy(last=1, daily=0, weekly=0, monthly=0)
 _COMMAND_SECONDS = 5
 _DUMP_BYTES = 5000
-_HOOKS = SimulatedEngine()
+_BASE_PATH = data_path(_CLUSTER, "base.tar")
 
 
 @functools.cache
-def _engine() -> Engine:
+def _engine(hooks: SimulatedEngine | SimulatedWalEngine) -> Engine:
     """All sites share one engine and one context, because they take longer to make than a life to play."""
-    return made_engine(_HOOKS.info(), _HOOKS, frozenset({"identify", "logs", "later_commits"}))
+    implemented = (name for name in ("layout", "identify", "logs", "later_commits") if hasattr(hooks, name))
+    return made_engine(hooks.info(), hooks, frozenset(implemented))
 
 
 @functools.cache
@@ -84,8 +93,15 @@ def _any_context() -> EngineContext:
     return ToyWorld().context()
 
 
-class SimulatedSite:
+def simulated_site(variant: Variant) -> BinlogSite | WalSite:
+    return WalSite(variant) if variant is Variant.POSTGRESQL else BinlogSite(variant)
+
+
+class SimulatedSite[Server: (SimulatedServer, SimulatedPostgreSQL)](ABC):
     """Implements `Site`."""
+
+    _hooks: Any
+    _restore: type[SimulatedRestore[Server]]
 
     def __init__(self, variant: Variant) -> None:
         self.variant = variant
@@ -96,27 +112,16 @@ class SimulatedSite:
         self._contents = Contents()
         self._host_state = HostState()
         self._selection = Selection()
-        self.primary = SimulatedServer(variant, self._clock, server_id=1)
-        self._standby: SimulatedServer | None = None
+        self._engine = _engine(self._hooks)
+        self._moments: list[str] = []
+        self.primary = self._new_server()
+        self._standby: Server | None = None
 
     def now(self) -> datetime:
         return self._clock.now()
 
     def wait(self, period: timedelta) -> None:
         self._clock.sleep(period.total_seconds())
-
-    def fail_over(self) -> None:
-        server_ids = [server.server_id for server in (self.primary, self._standby) if server]
-        self._standby = SimulatedServer(self.variant, self._clock, server_id=max(server_ids) + 1)
-        self._standby.load_from(self.primary)
-        self.primary.step_down_for(self._standby)
-        self.swap_servers()
-
-    def fail_back(self) -> None:
-        assert self._standby
-        self._standby.catch_up_with(self.primary)
-        self.primary.step_down_for(self._standby)
-        self.swap_servers()
 
     def swap_servers(self) -> None:
         assert self._standby
@@ -125,7 +130,7 @@ class SimulatedSite:
     def replace_servers(self) -> None:
         self._host_state = HostState()
         self._standby = None
-        self.primary = SimulatedServer(self.variant, self._clock, server_id=1)
+        self.primary = self._new_server()
 
     def exclude_notes(self) -> None:
         self._selection = Selection(exclude_table_data=(f"shop.{NOTES}",))
@@ -139,11 +144,14 @@ class SimulatedSite:
         allowed = self._selection.exclude_table_data
         options = LogsOptions(self._selection, allowed, schedule="*/5 * * * *", may_back_up=True)
         try:
-            first = last = save_logs(_engine(), self._new_run(), _CLUSTER, self._repository, options)
+            first = last = save_logs(self._engine, self._new_run(), _CLUSTER, self._repository, options)
             if first.backup is not None:
                 self._back_up(first.backup, reason=NEW_CHAIN)
+            if first.base_due:
+                self._make_base_backup()
+            if first.backup is not None or first.base_due:
                 options = replace(options, may_back_up=False)
-                last = save_logs(_engine(), self._new_run(), _CLUSTER, self._repository, options)
+                last = save_logs(self._engine, self._new_run(), _CLUSTER, self._repository, options)
         except HastewardError:
             return LogsAnswer(is_saved=False, is_refused=True)
         broken = last.broken or first.broken
@@ -156,13 +164,15 @@ class SimulatedSite:
             reports_break=broken is not None,
             has_backed_up=first.backup is not None,
             offers=tuple(offers),
+            has_base_backup=bool(first.base_due),
         )
 
     def restore(self, restore: Restore) -> RestoreAnswer:
         repository = self._copy if restore.from_copy else self._repository
-        number_of = functools.partial(self._number_of, repository)
-        run = SimulatedRestore(
-            ClusterHistory(_engine(), self._new_run(), _CLUSTER, repository),
+        numbers = self._numbers(repository)
+        moment = self._moments[restore.moment - 1] if restore.moment else ""
+        run = self._restore(
+            ClusterHistory(self._engine, self._new_run(), _CLUSTER, repository),
             self.primary,
             self._contents,
             self._host_state,
@@ -171,14 +181,15 @@ class SimulatedSite:
             databases=() if restore.table else restore.databases,
         )
         try:
-            choice = run.choose_logs() if restore.at_latest else run.choose_backup()
+            time = parse_moment(moment, self.now(), UTC, "--at") if moment else None
+            choice = run.choose_logs(time) if restore.at_latest or time else run.choose_backup()
             if restore.table:
                 self.primary.load(replace(self.primary.directory.tables, notes=choice.tables.notes), "")
                 return self._restore_answer()
             was_empty = self.primary.identity().empty
             run.load(choice)
         except HastewardError as error:
-            advice = offers_in([error.hint], number_of)
+            advice = offers_in([error.hint], numbers)
             return replace(
                 self._restore_answer(),
                 is_refused=True,
@@ -187,16 +198,7 @@ class SimulatedSite:
                 error=error.message,
             )
         passed_over = [
-            Offer(
-                Restore(
-                    at_latest=line.logs_until is not None,
-                    snapshot=number_of(line.backup.id),
-                    databases=line.databases,
-                ),
-                line.routine,
-                line.time,
-                line.reason,
-            )
+            Offer(restore_of(line.command(""), numbers), line.routine, line.time, line.reason)
             for line in choice.point.passed_over
         ]
         elsewhere = {name for line in choice.point.passed_over for name in line.databases}
@@ -204,7 +206,7 @@ class SimulatedSite:
         return replace(
             self._restore_answer(),
             is_incomplete=choice.tables.notes is Notes.UNREADABLE or lacks_database,
-            passed_over=tuple(passed_over),
+            passed_over=(*passed_over, *offers_in(choice.forks, numbers)),
             advice=tuple(self._restores_of_notes(choice, repository)),
         )
 
@@ -219,7 +221,7 @@ class SimulatedSite:
         facts += [chain.fact for chain in assess_logs(log_chains(snapshots), backups, {}, Naming())]
         reasons = attention_reasons(facts, now)
         texts = [text for reason in reasons for text in (reason.text, reason.next, reason.hint)]
-        offers = offers_in(texts, functools.partial(self._number_of, self._repository))
+        offers = offers_in(texts, self._numbers(self._repository))
         return StatusAnswer(tuple(reason.code for reason in reasons), offers)
 
     def copy(self) -> None:
@@ -239,7 +241,10 @@ class SimulatedSite:
         self._clock.sleep(_COMMAND_SECONDS)
         snapshots, now = self._repository.snapshots(), self.now()
         logs = decide_logs(snapshots, lambda _: _KEEP_ONLY_THE_LAST, now)
-        decisions = keep_bases(decide(entries(snapshots), _KEEP_ONLY_THE_LAST, now), logs.bases)
+        bases = [entry for entry in entries(snapshots) if entry.snapshot.tags.type == SnapshotType.BASE]
+        others = [entry for entry in entries(snapshots) if entry.snapshot.tags.type != SnapshotType.BASE]
+        decisions = [*decide(others, _KEEP_ONLY_THE_LAST, now), *decide_base_backups(bases, snapshots, now)]
+        decisions = keep_bases(decisions, logs.bases)
         removed = [*snapshots_of(decisions, kept=False), *logs.removed, *logs.superseded]
         self._remove({snapshot.id for snapshot in removed})
         self._remove(leftovers(self._repository.listed))
@@ -250,9 +255,22 @@ class SimulatedSite:
         yield
         self._repository.listed, self._contents.dumps = listed, dumps
 
+    @abstractmethod
+    def _new_server(self) -> Server:
+        """Start an empty server."""
+
+    def _with_position(self, dump: Dump) -> Dump:
+        return dump
+
+    def _catalog(self) -> Mapping[str, Any]:
+        return {}
+
+    def _make_base_backup(self) -> None:
+        raise AssertionError(f"the logs of {self.variant} ask for a base backup")
+
     def _new_run(self) -> EngineContext:
         self._clock.sleep(_COMMAND_SECONDS)
-        _HOOKS.server, _HOOKS.contents = self.primary, self._contents
+        self._hooks.server, self._hooks.contents = self.primary, self._contents
         run = Run(f"{next(self._runs):016x}", self.now())
         return replace(_any_context(), clock=self._clock, run=run, approve=lambda _: True)
 
@@ -264,7 +282,7 @@ class SimulatedSite:
             reason=reason,
             schedule_name=job,
             identity=to_tag(look.identifiers),
-            selection=_engine().layout({}).tag(selection),
+            selection=self._engine.layout({}).tag(selection),
             data=NO_DATA if look.empty else "",
             branch=look.branch.tag if look.branch else "",
             boot=look.boot,
@@ -276,7 +294,7 @@ class SimulatedSite:
         )
         for pin in pins_for_break(earlier):
             record_pin(self._repository, earlier, pin, stall_seconds=1)
-        dump = self._contents.dumps[tags.run] = self._dump(selection)
+        dump = self._contents.dumps[tags.run] = self._with_position(self._dump(selection))
         manifest_tags = replace(
             tags,
             type=SnapshotType.MANIFEST,
@@ -285,22 +303,19 @@ class SimulatedSite:
             databases=selection_tag(filter(selection.holds, self.primary.directory.tables.databases)),
             gaps=self._gap_of_notes(tags) if dump.tables.notes is Notes.UNREADABLE else NO_GAPS,
         )
-        self._save(manifest_path(_PATH), manifest_tags, _manifest_of(tags))
+        self._save(manifest_path(_PATH), manifest_tags, _manifest_of(tags, _PATH, self._catalog()))
         self._save(_PATH, tags, bytes(_DUMP_BYTES))
         fork_gaps = earlier.fork.gaps if earlier.fork else ()
         return BackupAnswer(is_saved=True, reports_fork=any(gap.code == FORKED for gap in fork_gaps))
 
     def _dump(self, selection: Selection) -> Dump:
-        directory = self.primary.directory
-        tables = directory.tables.only(selection)
+        tables = self.primary.directory.tables.only(selection)
         notes = Notes.EMPTY if selection.exclude_table_data else tables.notes
         return Dump(
             number=len(self._contents.dumps) + 1,
             tables=Tables(tables.commits, notes),
             selection=selection,
             lacks_notes=notes is Notes.UNREADABLE or bool(selection.exclude_table_data),
-            position=self.primary.end_of_log,
-            header=directory.files[-1].events[0],
         )
 
     def _gap_of_notes(self, tags: SnapshotTags) -> str:
@@ -329,17 +344,93 @@ class SimulatedSite:
     def _remove(self, ids: set[str]) -> None:
         self._repository.listed = [snapshot for snapshot in self._repository.listed if snapshot.id not in ids]
 
+    def _numbers(self, repository: FakeRepository) -> Numbers:
+        return Numbers(functools.partial(self._number_of, repository), self._moments)
+
     def _number_of(self, repository: FakeRepository, short_id: str) -> int:
         (backup,) = (snapshot for snapshot in repository.listed if snapshot.id.startswith(short_id))
         return self._contents.dumps[backup.tags.run].number
 
     def _id_of(self, repository: FakeRepository, number: int) -> str:
-        backups = (snapshot for snapshot in repository.listed if snapshot.tags.type == SnapshotType.BACKUP)
+        types = {SnapshotType.BACKUP, SnapshotType.BASE}
+        backups = (snapshot for snapshot in repository.listed if snapshot.tags.type in types)
         return next(backup.id for backup in backups if self._contents.dumps[backup.tags.run].number == number)
 
 
-def _manifest_of(tags: SnapshotTags) -> bytes:
-    """Return a manifest that only names its backup."""
+class BinlogSite(SimulatedSite[SimulatedServer]):
+    """MariaDB or MySQL."""
+
+    _hooks = SimulatedEngine()
+    _restore = SimulatedBinlogRestore
+
+    def fail_over(self, *, is_behind: bool = False) -> None:
+        assert not is_behind
+        server_ids = [server.server_id for server in (self.primary, self._standby) if server]
+        self._standby = SimulatedServer(self.variant, self._clock, server_id=max(server_ids) + 1)
+        self._standby.load_from(self.primary)
+        self.primary.step_down_for(self._standby)
+        self.swap_servers()
+
+    def fail_back(self) -> None:
+        assert self._standby
+        self._standby.catch_up_with(self.primary)
+        self.primary.step_down_for(self._standby)
+        self.swap_servers()
+
+    def _new_server(self) -> SimulatedServer:
+        return SimulatedServer(self.variant, self._clock, server_id=1)
+
+    def _with_position(self, dump: Dump) -> Dump:
+        return replace(
+            dump, position=self.primary.end_of_log, header=self.primary.directory.files[-1].events[0]
+        )
+
+
+class WalSite(SimulatedSite[SimulatedPostgreSQL]):
+    """PostgreSQL. The standby is stopped until it is needed."""
+
+    _hooks = SimulatedWalEngine()
+    _restore = SimulatedWalRestore
+
+    def fail_over(self, *, is_behind: bool = False) -> None:
+        self.primary, self._standby = self.primary.promote_replica(is_behind=is_behind), self.primary
+
+    def fail_back(self) -> None:
+        assert self._standby
+        self._standby.take_over_from(self.primary)
+        super().swap_servers()
+
+    def swap_servers(self) -> None:
+        self.primary.stop()
+        super().swap_servers()
+        self.primary.start()
+
+    def _new_server(self) -> SimulatedPostgreSQL:
+        return SimulatedPostgreSQL(self._clock, self._contents.records)
+
+    def _catalog(self) -> Mapping[str, Any]:
+        return {TRANSACTIONS: str(self.primary.directory.transactions)}
+
+    def _make_base_backup(self) -> None:
+        look = self.primary.identity()
+        tags = replace(
+            base_tags(self._new_run(), _CLUSTER, SnapshotType.BASE, FORMAT),
+            identity=to_tag(look.identifiers),
+            branch=self.primary.branch().tag,
+            boot=look.boot,
+        )
+        span = self.primary.copy_files()
+        history = self.primary.directory.history
+        backup = BaseBackup("", self.now(), history.timeline, span.start, span.stop)
+        catalog = SavedBase(backup, history, major=18, platform="", collations={}, server=[]).catalog
+        self._contents.dumps[tags.run] = self._dump(Selection())
+        manifest_tags = replace(tags, type=SnapshotType.MANIFEST)
+        self._save(manifest_path(_BASE_PATH), manifest_tags, _manifest_of(tags, _BASE_PATH, catalog))
+        self._save(_BASE_PATH, tags, bytes(_DUMP_BYTES))
+
+
+def _manifest_of(tags: SnapshotTags, path: str, catalog: Mapping[str, Any]) -> bytes:
+    """Return a manifest that has only the name of its backup, and the `catalog`."""
     unused = ("job", "member", "server_version", "started", "finished", "tool_version")
     section = {"kind": "", "name": "", "offset": 0, "length": _DUMP_BYTES, "algorithm": "", "digest": ""}
     manifest = dict.fromkeys(unused, "") | {
@@ -348,7 +439,8 @@ def _manifest_of(tags: SnapshotTags) -> bytes:
         "namespace": tags.namespace,
         "cluster": tags.cluster,
         "type": tags.type,
-        "path": _PATH,
+        "path": path,
+        "catalog": catalog,
         "format": tags.format,
         "size": _DUMP_BYTES,
         "sections": [section],

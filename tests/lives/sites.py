@@ -37,7 +37,10 @@ class Commit(NamedTuple):
 
 @dataclass(frozen=True)
 class Restore:
-    """A ``hasteward restore``. `snapshot` counts the backups of the life from 1."""
+    """A ``hasteward restore``. `snapshot` counts the backups of the life from 1, with the base backups.
+
+    `moment` counts the times that answers have printed for ``--at``.
+    """
 
     at_latest: bool = False
     snapshot: int | None = None
@@ -45,11 +48,14 @@ class Restore:
     table: str = ""
     force: bool = False
     from_copy: bool = False
+    moment: int | None = None
 
     def __repr__(self) -> str:
         words = ["restore"]
         if self.at_latest:
             words.append("--at latest")
+        if self.moment:
+            words.append(f"--at #{self.moment}")
         if self.snapshot:
             words.append(f"--snapshot #{self.snapshot}")
         words += [f"--database {database}" for database in self.databases]
@@ -80,20 +86,24 @@ class BackupAnswer:
 
 @dataclass(frozen=True)
 class LogsAnswer:
-    """`is_saved` is the job's word that the repository now has all commits of the server."""
+    """`is_saved` is the job's word that the repository now has all commits of the server.
+
+    `has_backed_up` is about a dump.
+    """
 
     is_saved: bool
     reports_break: bool = False
     has_backed_up: bool = False
     offers: tuple[Offer, ...] = ()
     is_refused: bool = False
+    has_base_backup: bool = False
 
 
 @dataclass(frozen=True)
 class RestoreAnswer:
     """`commits` and `has_notes` are what the server has afterwards.
 
-    `passed_over` are the lines of that name, and `advice` the restores that errors name.
+    `passed_over` are the lines of that name and the warnings of a fork. `advice` is what errors name.
     `must_choose` means that it is refused because the saved logs have more than the backup.
     """
 
@@ -114,7 +124,7 @@ class StatusAnswer:
 
 
 class Server(Protocol):
-    """A database server with a binary log."""
+    """A database server with a log. It has only the methods for the moves of its variant."""
 
     def gtids(self) -> Mapping[str, int]:
         """Return the highest number that the server knows of each origin of transactions."""
@@ -135,6 +145,8 @@ class Server(Protocol):
 
     def purge_log(self) -> None: ...
 
+    def cut_off_replica(self) -> None: ...
+
     def save_files(self) -> None: ...
 
     def put_files_back(self, *, with_logs: bool) -> None: ...
@@ -152,7 +164,7 @@ class Site(Protocol):
 
     def wait(self, period: timedelta) -> None: ...
 
-    def fail_over(self) -> None: ...
+    def fail_over(self, *, is_behind: bool = False) -> None: ...
 
     def fail_back(self) -> None: ...
 

@@ -9,7 +9,7 @@ import sweeps
 
 from .histories import play, play_seeded, report, shortened
 from .moves import Move, Variant, history
-from .simulated_site import SimulatedSite
+from .simulated_site import simulated_site
 from .sites import Restore
 
 #: Each of these has once shown a fault.
@@ -87,33 +87,54 @@ KNOWN_FAULTS = [
     "wiki failover reset backup blog logs second-job return logs",
     "backup logs failover blog logs return failover partial shop failback logs",
     "backup logs days days days backup prune",
+    "backup logs cut-off shop logs lossy-failover logs backup",
+    "backup logs cut-off shop logs lossy-failover logs days backup logs days logs prune",
+    "backup installed logs",
+    "logs backup restart logs",
+    "failover shop backup return logs",
+    "backup logs empty recover partial shop logs",
+    "save-files logs blog backup older-files logs",
+    "logs save-files blog backup older-files logs shop shop logs",
+    "backup logs purge logs purge",
+    "failover backup return backup return logs",
+    "backup save-files blog logs older-files shop logs",
+    "backup logs failover blog logs return failover failback logs",
+    "backup logs failover blog logs return failover partial failback logs",
+    "partial cut-off lossy-failover named shop logs return backup",
 ]
 each_variant = pytest.mark.parametrize("variant", Variant)
+
+
+def is_possible(variant: Variant, moves: str) -> bool:
+    needs_no_dump = variant is Variant.POSTGRESQL or not moves.startswith(("logs", "save-files logs"))
+    return needs_no_dump and set(history(moves)) <= set(variant.moves)
 
 
 def play_seeds(variant: Variant, seeds: range, *, longest: int) -> Counter[Move]:
     """Return how often each move was played."""
     played: Counter[Move] = Counter()
     for seed in seeds:
-        life = play_seeded(SimulatedSite(variant), seed, longest=longest)
+        life = play_seeded(simulated_site(variant), seed, longest=longest)
         if life.faults:
-            pytest.fail(report(shortened(life, SimulatedSite)), pytrace=False)
+            pytest.fail(report(shortened(life, simulated_site)), pytrace=False)
         played.update(life.moves)
     return played
 
 
 @pytest.mark.smoke
-@each_variant
-@pytest.mark.parametrize("moves", KNOWN_FAULTS)
+@pytest.mark.parametrize(
+    ("variant", "moves"),
+    [(variant, moves) for variant in Variant for moves in KNOWN_FAULTS if is_possible(variant, moves)],
+)
 def test_a_history_that_has_shown_a_fault_ends_well(variant: Variant, moves: str) -> None:
-    life = play(SimulatedSite(variant), history(moves))
+    life = play(simulated_site(variant), history(moves))
 
     assert not life.faults, report(life)
 
 
 @pytest.mark.smoke
 def test_commits_that_a_reset_mariadb_hides_in_its_position_are_named_after_the_old_primary_returns() -> None:
-    site = SimulatedSite(Variant.MARIADB)
+    site = simulated_site(Variant.MARIADB)
     play(site, history("failover reset backup blog logs return backup"))
     site.replace_servers()
 
@@ -127,8 +148,9 @@ def test_commits_that_a_reset_mariadb_hides_in_its_position_are_named_after_the_
 @each_variant
 def test_after_a_seeded_history_the_newest_data_comes_back_or_is_named(variant: Variant) -> None:
     first_seed = 1000 * list(Variant).index(variant)
+    count = 40 if variant is Variant.POSTGRESQL else 125
 
-    play_seeds(variant, range(first_seed, first_seed + 125), longest=16)
+    play_seeds(variant, range(first_seed, first_seed + count), longest=16)
 
 
 @pytest.mark.long
@@ -140,4 +162,4 @@ def test_after_a_longer_history_the_newest_data_comes_back_or_is_named(variant: 
 
     played = play_seeds(variant, seeds, longest=30)
 
-    assert set(played) == set(Move)
+    assert set(played) == set(variant.moves)

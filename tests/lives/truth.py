@@ -74,6 +74,8 @@ class Truth:
     """`saved` is what the repository has, oldest first, and `copied` what its copy has."""
 
     has_identifier: bool
+    #: whether its positions are those of one installation, and say nothing about another
+    has_timelines: bool = False
     saved: list[Saved] = field(default_factory=list)
     copied: list[Saved] = field(default_factory=list)
     #: the number of the server at which the jobs look
@@ -113,6 +115,10 @@ class Truth:
         if any(numbers and _has_reached(gtids, numbers) for numbers in (saved.gtids, saved.first_gtids)):
             # The server has given the same GTIDs to other commits before anything looked.
             return True
+        if self.has_timelines and saved.gtids.keys().isdisjoint(gtids):
+            # An upgrade gives another system identifier too. Only logs that end there are a sign of a break.
+            logs = (other for other in self.saved if other.kind is Kind.LOGS)
+            return all(saved.gtids.keys().isdisjoint(other.gtids) for other in logs)
         if saved.gtids:
             return False
         if saved.kind is not Kind.LOGS or self._was_backed_up_elsewhere(saved):
