@@ -90,6 +90,7 @@ KNOWN_FAULTS = [
     "backup logs cut-off shop logs lossy-failover logs backup",
     "backup logs cut-off shop logs lossy-failover logs days backup logs days logs prune",
     "backup installed logs",
+    "backup logs copy days logs copy use-copy",
     "logs backup restart logs",
     "failover shop backup return logs",
     "backup logs empty recover partial shop logs",

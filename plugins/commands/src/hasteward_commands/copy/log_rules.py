@@ -56,9 +56,8 @@ def missing_logs(
             if not any(start.base == stored.base for copied in copied_parts for stored in copied.bases):
                 missing.bases.add(start.entry.snapshot.id)
             if chain.base_backups:  # Unlike dumps, the later ones are copied only for the logs.
-                missing.bases.update(
-                    later.entry.snapshot.id for later in part.bases[: part.bases.index(start)]
-                )
+                count = [stored.base for stored in part.bases].index(start.base)
+                missing.bases.update(later.entry.snapshot.id for later in part.bases[:count])
         # The records come first, so that a broken chain never looks as if it went on.
         breaks = [found.snapshot for found in chain.breaks]
         records = [*breaks, *_acceptances(chain, source)] if pieces or same else []
