@@ -161,6 +161,28 @@ def test_an_archive_counts_only_if_it_is_elsewhere(host: Host, server: Archiving
     assert (loss["extent"], loss["place"]) == ("since", STANZA)
 
 
+def test_wal_that_the_log_job_saves_elsewhere_counts_and_is_no_archive(
+    host: Host, server: ArchivingPostgres
+) -> None:
+    move_far_away(host)
+    set_command(server, "true")
+    server.psql("ALTER SYSTEM SET wal_keep_size = '1GB'; SELECT pg_reload_conf()")
+    host.configure("jobs.copy", to=["far"])
+    host.configure("jobs.logs", command="backup", method="logs", clusters=["site"], follow_copies=True)
+    host.succeeds("run", "backup")
+    host.succeeds("run", "logs")
+    server.psql("CREATE TABLE t ()", "shop")
+    committed = now_of(server)
+    server.psql("SELECT pg_sleep(1)")
+    host.succeeds("run", "logs")
+    assert datetime.fromisoformat(row_of(host)["possibleLoss"]["since"]) > committed
+
+    server.stop()
+
+    loss = row_of(host)["possibleLoss"]
+    assert (loss["extent"], loss["place"]) == ("since", "far")
+
+
 def test_a_failing_archiver_is_mailed_at_the_next_start_of_the_timer(
     host: Host, server: ArchivingPostgres
 ) -> None:

@@ -149,6 +149,8 @@ def _check(
     """Ask the engine for the window of recovery, and classify its answer."""
     unsupported = _UNSUPPORTED if wanted else RecoveryCheck(window=_NO_RECOVERY)
     archives = False
+    # Saved logs give a window too. To take them for an archive would demand one after they are retired.
+    has_saved_logs = any(contents.chains.get(str(request.cluster)) for contents in listings or ())
     try:
         engine = run.plugins.engine(request.cluster.engine)
         layout = engine.layout(request.options)
@@ -170,12 +172,15 @@ def _check(
         is_verdict = isinstance(error, Refused) and error.code.startswith("recovery.")
         # Other errors, such as a failed login, say nothing about an archive.
         has_logs = isinstance(error, Untried) or (is_verdict and error.code != _OFF)
+        if has_saved_logs and error.code in NO_BASE:
+            has_logs = False
         return RecoveryCheck(
             error.code, error.message, error.hint, unread=not is_verdict, has_archive=archives and has_logs
         )
     if window is None:
         return unsupported
-    return _check_of_window(window, run.recorder.clean, has_archive=archives)
+    has_archive = archives and (window.archived is not None or not has_saved_logs)
+    return _check_of_window(window, run.recorder.clean, has_archive=has_archive)
 
 
 def _check_of_window(
