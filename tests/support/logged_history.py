@@ -21,7 +21,7 @@ from hasteward.domain.snapshots.log_pieces import (
     LogRange,
 )
 from hasteward_commands.prune.leftovers import leftovers
-from hasteward_commands.prune.log_rules import decide_logs
+from hasteward_commands.prune.log_rules import decide_base_backups, decide_logs
 from hasteward_commands.prune.rules import decide, keep_bases, snapshots_of
 
 CLUSTER = "toy/db/box"
@@ -45,6 +45,15 @@ class LoggedServer:
         run = f"run{next(_ids)}"
         backup = replace(data(day, run=run, identity=self.identity, **tags), id=run, size=100)
         self.listing += with_manifest(backup)
+        self.newest_base = ChainBase(run, at(day), LogPosition("log", self.written))
+        return backup
+
+    def copy_files(self, day: float, size: int = 100) -> Snapshot:
+        """Make a base backup with an id that a user can name, from which the next run can start."""
+        run = f"run{next(_ids)}"
+        backup = data(day, run=run, identity=self.identity, type=SnapshotType.BASE)
+        backup = replace(backup, id=f"{round(day * 100):04}ba5e", path="db/box/base.tar", size=size)
+        self.listing += with_manifest(replace(backup, ended=at(day + 0.01)))
         self.newest_base = ChainBase(run, at(day), LogPosition("log", self.written))
         return backup
 
@@ -94,7 +103,10 @@ class LoggedServer:
 def to_remove(listing: list[Snapshot], policy: Policy, day: float) -> set[str]:
     """Return the ids of the backups and pieces that a prune removes."""
     logs = decide_logs(listing, lambda _: policy, at(day))
-    decisions = keep_bases(decide(entries(listing), policy, at(day)), logs.bases)
+    base_backups = [entry for entry in entries(listing) if entry.snapshot.tags.type == SnapshotType.BASE]
+    dumps = [entry for entry in entries(listing) if entry not in base_backups]
+    decisions = decide(dumps, policy, at(day)) + decide_base_backups(base_backups, listing, at(day))
+    decisions = keep_bases(decisions, logs.bases)
     return {
         snapshot.id for snapshot in (*snapshots_of(decisions, kept=False), *logs.removed, *logs.superseded)
     }

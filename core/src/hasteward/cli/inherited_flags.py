@@ -75,6 +75,8 @@ def missing_settings(settings: Settings, suggestion: Suggestion) -> list[Resolve
         can_be_repeated = setting.has_flag and not setting.secret
         if not can_be_repeated or _is_found_again(given, settings) or suggestion.has(*spellings(setting)):
             continue
+        if setting.name == "into" and "at" in settings and settings.text("at"):
+            continue  # It goes with the moment. The restore of a dump would refuse it.
         if setting.engine:
             is_needed = command.about_cluster and (not setting.verbs or suggestion.verb in setting.verbs)
         else:

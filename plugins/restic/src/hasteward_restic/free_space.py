@@ -52,7 +52,7 @@ def expected_growth(snapshots: Iterable[Snapshot], now: datetime) -> int:
     series: dict[Hashable, list[tuple[timedelta, int]]] = defaultdict(list)
     growth = 0
     for snapshot in sorted(snapshots, key=lambda snapshot: (snapshot.time, snapshot.made or snapshot.time)):
-        if snapshot.tags.type == SnapshotType.BACKUP and snapshot.stored is not None:
+        if snapshot.tags.type in {SnapshotType.BACKUP, SnapshotType.BASE} and snapshot.stored is not None:
             series[series_of(snapshot)].append((now - snapshot.time, snapshot.stored))
         elif snapshot.tags.type == SnapshotType.LOGS and now - snapshot.time < _NOTICE_PERIOD:
             growth += snapshot.stored or 0

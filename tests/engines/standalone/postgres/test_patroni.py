@@ -45,7 +45,7 @@ def data_of(node: Node, *argv: str) -> Any:
 def test_jobs_restore_and_undo_follow_a_switchover(nodes: list[Node]) -> None:
     first, second = by_role(nodes)
     skips = [job["skipped"] for job in data_of(second, "run", "--due")["jobs"]]
-    assert skips == [f"orders is a standby of {first.address}:5432"] * 4
+    assert skips == [f"orders is a standby of {first.address}:5432"] * 5
     before = data_of(first, "run", "backup")["jobs"][0]["answer"]["data"]
     first.sql("UPDATE t SET n = 2; DELETE FROM u", "app")
 
@@ -72,7 +72,13 @@ def test_a_standby_is_content_with_the_jobs_of_its_primary(nodes: list[Node]) ->
     assert "primary_only is set" in standby.run("hasteward", "backup", "-c", SCOPE).stderr
     standby.hasteward("backup", "-c", SCOPE, "--no-primary-only", "--dry-run")
     init = ("config", "init", "--dry-run", "--backups-path", standby.repository)
-    assert "--from-host" not in standby.hasteward(*init, RESTIC_PASSWORD="x")
+    said = standby.hasteward(*init, RESTIC_PASSWORD="x")
+    assert "--from-host" not in said
+
+    (keep_wal,) = re.findall("patronictl .*", said)
+    primary.run(*shlex.split(keep_wal), "--force").check_returncode()
+    for node in nodes:
+        until(lambda node=node: node.sql("SHOW wal_keep_size") != "128MB", 60, node.log)
 
 
 def test_the_hint_removes_a_permanent_slot(nodes: list[Node]) -> None:

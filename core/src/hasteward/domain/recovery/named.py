@@ -18,7 +18,7 @@ def named_snapshot(
     """Return the snapshot whose id begins with `reference`. Raise InvalidInput unless it is `wanted`."""
     entry = snapshot_by_id(listed, reference)
     snapshot = entry.snapshot
-    if snapshot.tags.type == SnapshotType.BASE and wanted[0].type:
+    if snapshot.tags.type == SnapshotType.BASE:
         raise InvalidInput(
             f"snapshot {snapshot.short_id} is a base backup, which is only the start of the saved logs",
             hint="give --at latest or another moment; or name a snapshot of the type backup",

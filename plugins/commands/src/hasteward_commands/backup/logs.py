@@ -161,7 +161,6 @@ class LogsRequest:
                     self.cluster.cluster,
                     repository,
                     meanwhile=save_meanwhile if result.until else None,
-                    configuration=self.configuration,
                 )
         except HastewardError as error:
             if result.until and error.code == "lock.held" and not self.new_base:

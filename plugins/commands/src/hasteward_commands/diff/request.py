@@ -11,6 +11,7 @@ from hasteward.app.output.document import Result
 from hasteward.domain.errors import InvalidInput, NotInRepository
 from hasteward.domain.recovery.named import snapshot_by_id
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter, entries
+from hasteward.domain.snapshots.tags import SnapshotType
 from hasteward.domain.suggestion import Suggestion
 from hasteward.pipelines.snapshots.catalog import require_one_cluster
 from hasteward.pipelines.snapshots.manifests import manifest_of
@@ -112,7 +113,8 @@ class DiffRequest:
         named_entries = [snapshot_by_id(listed, reference) for reference in self.snapshots]
         if len(named_entries) > 1:
             return named_entries
-        backups = [entry for entry in listed if not entry.snapshot.is_recovered]
+        kinds = {SnapshotType.RECOVERED, SnapshotType.BASE}
+        backups = [entry for entry in listed if entry.snapshot.tags.type not in kinds]
         newer_entry = named_entries[0] if named_entries else self._newest(backups)
         newer = newer_entry.snapshot
         for entry in backups:

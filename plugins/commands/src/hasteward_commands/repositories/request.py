@@ -145,7 +145,8 @@ class _Look:
         snapshots = repository.snapshots()
         listed = entries(snapshots)
         damage = known_damage(snapshots)
-        backups = [entry for entry in listed if entry.proven and not entry.snapshot.is_recovered]
+        kinds = {SnapshotType.RECOVERED, SnapshotType.BASE}  # neither is ever the latest backup
+        backups = [entry for entry in listed if entry.proven and entry.snapshot.tags.type not in kinds]
         check_times = [snapshot.time for snapshot in snapshots if snapshot.tags.type == SnapshotType.CHECK]
         return RepositoryData(
             name=self.name,

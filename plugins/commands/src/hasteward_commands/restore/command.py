@@ -203,9 +203,18 @@ def _restore_options(inputs: Inputs, engine: str) -> RestoreOptions:
     )
 
 
+def _without(flags: tuple[str, ...], flag: str) -> tuple[str, ...]:
+    """Return the words of a command line without a flag and its value."""
+    if flag not in flags:
+        return flags
+    position = flags.index(flag)
+    return flags[:position] + flags[position + 2 :]
+
+
 def _work(inputs: Inputs) -> Work:
     """Build the request to restore a snapshot or a point in time."""
     from hasteward.domain.snapshots.selection import WHOLE
+    from hasteward_commands.restore.request import RestoreRequest
     from hasteward_commands.restore.text import restore
 
     settings = inputs.settings
@@ -216,6 +225,9 @@ def _work(inputs: Inputs) -> Work:
     if options.databases:
         repeated_names.append(DATABASE.name)
     flags = inputs.flags(*repeated_names)
+    if make_request is not RestoreRequest:
+        # It belongs to the moment: a suggested restore of a dump must not have it.
+        flags = _without(flags, "--into")
     # The selection in this cluster's table says nothing about the backups of another cluster.
     selection = WHOLE if options.from_cluster else inputs.selection()
     repository = inputs.repository()

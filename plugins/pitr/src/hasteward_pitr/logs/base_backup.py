@@ -6,9 +6,9 @@ look at the log does, so a killed run leaves nothing that a restore would take.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import dataclass, replace
-from typing import Any, cast
+from typing import cast
 
 from hasteward import __version__
 from hasteward.domain.cluster import ClusterRef
@@ -68,9 +68,8 @@ def save_base_backup(
     repository: Repository,
     *,
     meanwhile: Callable[[], None] | None,
-    configuration: Mapping[str, Any] | None = None,
 ) -> BackupResult:
-    """Save a base backup, and call `meanwhile` every `SAVE_SECONDS`. For `configuration` see `Manifest`."""
+    """Save a base backup, and call `meanwhile` every `SAVE_SECONDS`."""
     with shared_lock(repository):
         source = engine.hooks.logs(context=context, cluster=cluster, member="")
         source.require_current()
@@ -82,7 +81,6 @@ def save_base_backup(
         )
 
         def produce(sink: SnapshotSink) -> DumpProof:
-            sink.configuration = configuration
             sink.prepare()
             guard = space_guard(repository, source)
             watched = _WatchedSink(context, sink, guard, meanwhile, context.clock.monotonic())

@@ -16,7 +16,6 @@ from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
 from hasteward.domain.snapshots.log_chains import LogChain, log_chains
 from hasteward.domain.suggestion import Flags, Hint, Suggestion, with_flags
 from hasteward.pipelines.restore.existing_table import existing_table_hint
-from hasteward.pipelines.restore.run import RestoreParameters
 from hasteward.pipelines.snapshots.catalog import find_point
 from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward_pitr.port import RecoveryOptions, RecoveryTarget
@@ -71,20 +70,20 @@ def target_flags(options: RecoveryOptions) -> str:
     return Flags(moment, keep_server=options.keep, into=options.into or None, programs=programs)
 
 
-def newer_backup_error(backup: Snapshot, logs: LogChain, request: RestoreParameters) -> Refused:
+def newer_backup_error(backup: Snapshot, logs: LogChain, command: str, options: RecoveryOptions) -> Refused:
     """Return the refusal of ``--at latest --into`` if a dump, which only a server can take, is newer."""
     refusal = Refused(
         f"backup {describe_snapshot(backup)} is newer than the saved logs, which end at"
         f" {format_moment(logs.until)}",
         hint=Hint(
             "to restore that backup into a running server: ",
-            with_flags(request.plain_command, snapshot=backup.short_id),
+            with_flags(command, snapshot=backup.short_id),
         ),
         code="recovery.newer_backup",
     )
     for base in logs.base_backups[:1]:
-        command = with_flags(request.command, at=LATEST, snapshot=base.snapshot.short_id)
-        refusal.add_hint(Hint("for a data directory with the saved logs: ", command))
+        from_logs = with_flags(command, target_flags(options), snapshot=base.snapshot.short_id)
+        refusal.add_hint(Hint("for a data directory with the saved logs: ", from_logs))
     return refusal
 
 

@@ -114,7 +114,7 @@ def recover(
     options = _with_restore(request, asked, route) if is_restored else asked
     recovery = _Recovery(history, options, route, request)
     if asked.into and (outdated := route.point.outdated):
-        raise newer_backup_error(route.point.entry.snapshot, outdated, request)
+        raise newer_backup_error(route.point.entry.snapshot, outdated, request.command, asked)
     try:
         planned = recovery.plan()
     except Refused, Untried:
@@ -269,10 +269,7 @@ class _Recovery:
         reporter = self._history.context.reporter
         point = self._route.point
         self.passed_over = tuple(self._still_passed_over(planned))
-        request = self._request
-        if self._asked.into:  # What is passed over may be a dump, which only a server can take.
-            request = replace(request, command=request.plain_command)
-        lines = list(report_passed_over(reporter, self.passed_over, request))
+        lines = list(report_passed_over(reporter, self.passed_over, self._request))
         for warning in point.warnings:
             reporter.emit(warning)
         if self._asked.target.latest:

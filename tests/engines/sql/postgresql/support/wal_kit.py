@@ -120,7 +120,7 @@ class WalSite:
         self.db.create()
 
     def types(self) -> list[str]:
-        return sorted(row["type"] for row in self.tool.json("get", "backups", "-A")["snapshots"])
+        return sorted(row["type"] for row in self.tool.backups())
 
     @contextmanager
     def started(self, recovery: dict[str, Any]) -> Iterator[None]:

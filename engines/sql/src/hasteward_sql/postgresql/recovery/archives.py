@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import replace
 
 from hasteward import (
     ClusterRef,
     EngineContext,
     HastewardError,
     Hint,
+    HostRef,
     Plan,
     PlannedRecovery,
     RecoveryOptions,
@@ -21,11 +23,12 @@ from hasteward import (
     Suggestion,
     Untried,
 )
-from hasteward_sql.postgresql.collect.identity import live_tables
+from hasteward_sql.postgresql.collect.identity import live_tables, read_identity
 from hasteward_sql.postgresql.collect.server import Server
 from hasteward_sql.postgresql.recovery import pgbackrest
 from hasteward_sql.postgresql.recovery.plan import with_restore
 from hasteward_sql.postgresql.recovery.saved_wal import choose_wal, continuing_wal, plan_recovery
+from hasteward_sql.postgresql.recovery.scratch_host import check_process_1
 from hasteward_sql.postgresql.recovery.wal_pieces import TRANSACTIONS, SavedBase
 from hasteward_sql.postgresql.restore.model import Destination
 
@@ -46,7 +49,7 @@ def recover(
     chains = list(options.chains())
     if not chains and options.into:
         raise Refused(
-            "--into needs the WAL in the repository, and none is saved for that moment",
+            "--into needs the WAL in the repository, and that has none for this moment",
             hint=Hint(
                 "omit --into; to save the WAL from now on: ",
                 Suggestion("backup", cluster.flags, method="logs"),
@@ -71,6 +74,13 @@ def recover(
             raise refusal from None
 
     def complete(plan: Plan) -> Plan:
+        try:
+            notes = check_process_1(context, context.via or HostRef(), force=options.force)
+        except Refused:
+            if server is None or not read_identity(context, server.login).empty:
+                raise
+            notes = []  # The restart of an empty replacement harms nobody.
+        plan = replace(plan, notes=(*plan.notes, *notes))
         return with_restore(context, destination, plan, options) if destination else plan
 
     return plan_recovery(context, cluster, chosen, options, complete)
@@ -84,7 +94,14 @@ def window(context: EngineContext, server: Server, options: RecoveryOptions) -> 
         chain = next(iter(options.chains()), None) if refusal.code == _OFF else None
         if chain is None:
             raise
-    *_, oldest = chain.backups()
+    oldest = next(reversed(list(chain.backups())), None)
+    if oldest is None:
+        raise Refused(
+            "the saved WAL has lost its base backup",
+            hint=Suggestion("backup", method="logs"),
+            code="recovery.no_base_backup",
+        )
+    check_process_1(context, context.via or HostRef(), force=False)
     earliest = SavedBase.of(oldest.manifest, oldest.snapshot_id).backup.earliest
     live = continuing_wal(context, server, chain)
     source = "the saved WAL and the server's own" if live else "the saved WAL"
@@ -99,9 +116,8 @@ def has_later_commits(
     selection: Selection,
 ) -> bool:
     """Implement the hook `later_commits`. The WAL is not read, so a commit in any database counts."""
-    if backup and backup.manifest.catalog.get(TRANSACTIONS, "") == chain.ranges[-1].range.details.get(
-        TRANSACTIONS
-    ):
+    at_end = chain.ranges[-1].range.details.get(TRANSACTIONS)
+    if backup and at_end and backup.manifest.catalog.get(TRANSACTIONS) == at_end:
         return False
     base = next(iter(chain.backups()), None)
     # A server of another version is a migration, for which dumps are made.

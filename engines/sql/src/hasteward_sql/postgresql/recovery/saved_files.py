@@ -6,7 +6,7 @@ import json
 import tarfile
 import threading
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any
 
 from hasteward import (
@@ -59,18 +59,21 @@ def fetch_files(
     with ThreadPoolExecutor(1) as pool:
         wal = pool.submit(_extract, context, location, "wal", _segments(route, cancelled))
         try:
-            configuration = _fetch_base(context, location, source, failed=lambda: wal.done() and wal.result())
+            configuration = _fetch_base(context, location, source, wal)
             wal.result()
         finally:
             cancelled.set()
     return configuration
 
 
-def _fetch_base(context: EngineContext, location: ScratchLocation, source: RestoreSource, failed: Any) -> Any:
+def _fetch_base(
+    context: EngineContext, location: ScratchLocation, source: RestoreSource, wal: Future[None]
+) -> Any:
     def reported(chunks: Iterator[memoryview], total: int) -> Iterator[memoryview]:
         done = 0
         for chunk in chunks:
-            failed()
+            if wal.done():
+                wal.result()  # A failure need not wait for the whole base backup.
             if (done + len(chunk)) // (16 * MIB) > done // (16 * MIB):
                 context.reporter.emit(Progress("recover", done, total))
             done += len(chunk)

@@ -34,16 +34,22 @@ from hasteward import (
     require_scratch_space,
     rounded_size,
     scratch_folder,
+    some_of,
 )
+from hasteward_sql.postgresql.collect.client import query
 from hasteward_sql.postgresql.collect.server import Server
 from hasteward_sql.postgresql.facts.capacity import MIB
 from hasteward_sql.postgresql.recovery import data_directory, wal_pieces
-from hasteward_sql.postgresql.recovery.collations import changed_providers, rebuild_indexes
+from hasteward_sql.postgresql.recovery.collations import DATABASES, changed_providers, rebuild_indexes
 from hasteward_sql.postgresql.recovery.history import format_lsn, in_utc
-from hasteward_sql.postgresql.recovery.recovered_server import RecoveredPostgres, roll_back_prepared
+from hasteward_sql.postgresql.recovery.recovered_server import (
+    RecoveredPostgres,
+    roll_back_prepared,
+    unlogged_by_database,
+)
 from hasteward_sql.postgresql.recovery.replay import SPARE, ReplaySetup, replay, replay_setup
 from hasteward_sql.postgresql.recovery.saved_files import fetch_files, join_wal, verify_files
-from hasteward_sql.postgresql.recovery.scratch_host import check_process_1, keep_server
+from hasteward_sql.postgresql.recovery.scratch_host import keep_server
 from hasteward_sql.postgresql.recovery.wal import WalReader
 from hasteward_sql.postgresql.recovery.wal_pieces import SavedBase
 from hasteward_sql.postgresql.recovery.wal_route import WalRoute, abandoned_ends, find_route
@@ -157,9 +163,12 @@ def plan_recovery(
     cluster: ClusterRef,
     chosen: ChosenWal,
     options: RecoveryOptions,
-    with_restore: Callable[[Plan], Plan],
+    complete: Callable[[Plan], Plan],
 ) -> PlannedRecovery:
-    """Check that the chosen WAL can be replayed on the host of the client programs, and return the plan."""
+    """Check that the chosen WAL can be replayed on the host of the client programs, and return the plan.
+
+    `complete` adds what concerns the live server, if there is one.
+    """
     host = context.via or HostRef()
     route = chosen.route
     base = route.base
@@ -184,11 +193,8 @@ def plan_recovery(
     ]
     if options.into:
         steps.append(Step("check the server, shut it down, and make its files the data directory"))
-    notes = [
-        *_notes_on_forks(context, cluster, chosen, options),
-        *check_process_1(context, host, force=options.force),
-    ]
-    plan = with_restore(Plan(f"recover {cluster}", tuple(steps), notes=tuple(notes)))
+    notes = tuple(_notes_on_forks(context, cluster, chosen, options))
+    plan = complete(Plan(f"recover {cluster}", tuple(steps), notes=notes))
     if not options.into:
         require_scratch_space(context, _space_needed(route), beside=host)
     start = partial(_run_recovery, context, cluster, chosen, options, setup=setup, user=user)
@@ -216,6 +222,15 @@ def _notes_on_forks(
             )
         context.reporter.emit(Warned("recovery.fork", text))
         yield text
+
+
+def _warn_of_unlogged_tables(context: EngineContext, server: Server) -> None:
+    names = query(context, server.login, DATABASES)
+    for name, tables in unlogged_by_database(context, server.login, names).items():
+        if tables:
+            context.reporter.emit(
+                Warned("recovery.doubt", f"unlogged tables of {name} are EMPTY: {some_of(tables)}")
+            )
 
 
 def _space_needed(route: WalRoute) -> int:
@@ -264,6 +279,7 @@ def _run_recovery(
             versions = (route.base.collations, wal_pieces.collations_of(route.last))
             checks = rebuild_indexes(context, server, changed_providers(context, server, versions))
             if not options.into:
+                _warn_of_unlogged_tables(context, server)
                 return keep_server(context, cluster, location, server.login)
             shown = like_scratch(context, host, user, "")
             recovered = data_directory.RecoveredFiles(context, cluster, location, server, setup, shown)
