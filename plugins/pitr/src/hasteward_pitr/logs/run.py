@@ -229,7 +229,10 @@ class _LogRun:
 
     def _ask_for_first_base(self) -> LogsResult:
         """Ask for the base backup of a first chain, unless that would hide the data of the last dump."""
-        dumps = (*self.stored.dumps_of(self.server.identifiers), *self.stored.dumps_of({}))
+        selection = self._dump_for_successor()
+        own = self.stored.dumps_of(self.server.identifiers)
+        others = [dump for dump in self.stored.dumps_of({}) if dump not in own]
+        dumps = [*own, *others] if selection is None else others
         last = next((dump for dump in dumps if not dump.snapshot.empty), None)
         live = read_identity(self.engine, self.context, self.cluster) if last else None
         if last and may_lack_dump(self.stored.timeline, last, live or Identity()):
@@ -245,7 +248,7 @@ class _LogRun:
                 ),
                 code="logs.no_base",
             )
-        return LogsResult(backup=self._dump_for_successor(), base_due="the logs have none yet")
+        return LogsResult(backup=selection, base_due="the logs have none yet")
 
     def _dump_for_successor(self) -> Selection | None:
         """Return the selection of a dump if only other servers have one of all. Restores find logs by it."""
@@ -257,10 +260,13 @@ class _LogRun:
         return wanted if has_other_logs or len(own) < len(self.stored.dumps_of({})) else None
 
     def _dump_as_it_is(self, survey: ChainEnds) -> SnapshotEntry | None:
-        """Return the dump that somebody has made since the break. An earlier dump may be lost too."""
+        """Return the dump that somebody has made since the break. An earlier dump may be lost too.
+
+        A successor's dump of some databases is no consent to a dump of all.
+        """
         chain = survey.chain
         dump = next(iter(self.stored.dumps_after(chain, self.server.identifiers)), None)
-        if dump is None:
+        if dump is None or self._dump_for_successor() is not None:
             return None
         is_in_doubt = chain.open_break is not None and made_at(dump.snapshot) < made_at(
             chain.open_break.snapshot
