@@ -120,7 +120,7 @@ class _Search:
             point = replace(point, stranded_logs=self._stranded_logs(entry))
         else:
             chain = next((chain for chain in self._holdings.chains if chain.base_of(snapshot)), None)
-            if chain := chain or self._chain_around(taken):
+            if chain := chain or self._past_harmless_breaks(self._chain_around(taken)):
                 point = self._with_selection(replace(point, chains=(chain,)))
                 taken = self._timeline.end_of(chain) or taken
             elif self._wish.logs is LogUse.TO_END and (outdated := self._chain_replaced_by(taken)):
@@ -449,6 +449,14 @@ class _Search:
             if is_later and relate(backup.state, self._timeline.chain_state(chain)).is_unbroken:
                 return chain
         return None
+
+    def _past_harmless_breaks(self, chain: LogChain | None) -> LogChain | None:
+        """Return the last chain that has the data of this one. A new base backup comes without a dump."""
+        for later in reversed(self._holdings.chains) if self._wish.logs is LogUse.TO_END else ():
+            if chain and later.base_backups and later.id.number > chain.id.number and chain.own_breaks:
+                is_continued = chain.own_breaks[-1].record.is_continued
+                chain = later if is_continued and later.is_of(chain.last_snapshot.identifiers) else chain
+        return chain
 
     def _last_chain_before(self, backup: RestorableData) -> LogChain | None:
         """Return the newest chain of the backup's cluster that has ended before the backup."""

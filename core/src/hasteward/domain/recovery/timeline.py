@@ -282,10 +282,8 @@ class Timeline:
 
         Only the recent breaks of the cluster of the state that is `taken` count.
         """
-        doubts = [
-            *self._pinned(taken),
-            *(tail for tail in self.tails if taken.time - tail.since < DOUBT_PERIOD),
-        ]
+        doubts = [*self._pinned(taken)]
+        doubts += [tail for tail in self.tails if taken.time - tail.since < DOUBT_PERIOD]
         for end in self.ends:
             if taken.time - _last_trace(end) < DOUBT_PERIOD:
                 doubts += self._around_break(end)
@@ -341,20 +339,15 @@ class Timeline:
         yield from (doubt for doubt in self._before_move(end, later) if not breaks or doubt.data is not end)
         if verdicts and verdicts[-1]:
             return
+        has_lost_wal = end.chain and end.chain.base_backups and any(each.has_lost_data for each, _ in breaks)
         for suspect in (end, *_backups_before(breaks, later)):
             following = [data for data in later if data.time > suspect.time]
             following = [data for data in following if data.selects_all_of(suspect)] or following
             if not following:
                 continue
             follows = not breaks and relate(suspect.state, following[0].state).is_unbroken
-            compared = suspect
-            if (
-                suspect.chain
-                and suspect.chain.base_backups
-                and any(found.record.has_lost_data for found in breaks)
-            ):
-                # The log has shown a loss, and another timeline can have the same number.
-                compared = replace(suspect, state=replace(suspect.state, position=None))
+            is_refuted = suspect is end and has_lost_wal  # Another timeline can have the same number.
+            compared = replace(end, state=replace(end.state, position=None)) if is_refuted else suspect
             if not (follows or self._is_kept_by(compared, following)):
                 yield Doubt(suspect, following[0].time)
 
