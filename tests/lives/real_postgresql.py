@@ -66,15 +66,18 @@ class RealPostgreSQL:
         return "shop" in self._databases() and bool(self._server.psql(f"SELECT id FROM {NOTES}", "shop"))
 
     def gtids(self) -> dict[str, int]:
-        """Return the end of each timeline by its start. Two servers may give theirs the same number."""
+        """Return the end of each timeline, by its number and its start."""
         system, file, end = self._server.psql(
             "SELECT system_identifier, pg_walfile_name(lsn), lsn"
             " FROM pg_control_system(), pg_current_wal_flush_lsn() lsn"
         ).split("|")
         history = self._server.data / "pg_wal" / f"{file[:8]}.history"
-        forks = re.findall(r"(?m)^\d+\t(\w+/\w+)", history.read_text()) if history.exists() else []
-        starts = ["0/0", *forks]
-        return {f"{system} {start}": _position(end) for start, end in zip(starts, [*forks, end], strict=True)}
+        forks = re.findall(r"(?m)^(\d+)\t(\w+/\w+)", history.read_text()) if history.exists() else []
+        ends, start = {}, 0
+        for timeline, lsn in [*forks, (int(file[:8], 16), end)]:
+            ends[f"{system} {timeline}@{start}"] = _position(lsn)
+            start = _position(lsn)
+        return ends
 
     def create_tables(self) -> None:
         for database in FIRST_DATABASES:

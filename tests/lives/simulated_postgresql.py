@@ -75,7 +75,7 @@ class SimulatedPostgreSQL:
 
     def gtids(self) -> dict[str, int]:
         stretches = self.directory.history.stretches(self.end)
-        return {f"{self.system} {stretch.start}": stretch.end for stretch in stretches}
+        return {f"{self.system} {stretch.timeline}@{stretch.start}": stretch.end for stretch in stretches}
 
     def create_tables(self) -> None:
         self._commit(Event(tables=Tables(notes=Notes.EMPTY)), segments=8)

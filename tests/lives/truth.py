@@ -117,8 +117,11 @@ class Truth:
             return True
         if self.has_timelines and saved.gtids.keys().isdisjoint(gtids):
             # An upgrade gives another system identifier too. Only logs that end there are a sign of a break.
+            *_, holder = (other for other in self.saved if saved.data.commits <= other.data.commits)
             logs = (other for other in self.saved if other.kind is Kind.LOGS)
-            return all(saved.gtids.keys().isdisjoint(other.gtids) for other in logs)
+            return all(holder.gtids.keys().isdisjoint(other.gtids) for other in logs)
+        if self._has_reused_timeline(saved, gtids):
+            return True
         if saved.gtids:
             return False
         if saved.kind is not Kind.LOGS or self._was_backed_up_elsewhere(saved):
@@ -127,6 +130,11 @@ class Truth:
         # A piece has a seam, but a backup does not look at that. It could only notice another identifier.
         has_other_identifier = self.has_identifier and saved.server != self.server
         return by in {Kind.WHOLE_BACKUP, Kind.PARTIAL_BACKUP} and not has_other_identifier
+
+    def _has_reused_timeline(self, saved: Saved, gtids: Mapping[str, int]) -> bool:
+        """A shortcoming: dumps know a timeline only by its number, which two promotions can both take."""
+        is_dump = self.has_timelines and saved.kind is not Kind.LOGS
+        return is_dump and _has_reached(_without_starts(gtids), _without_starts(saved.gtids))
 
     def _was_backed_up_elsewhere(self, logs: Saved) -> bool:
         """Return whether a later server's backup has taken over the commits of these logs."""
@@ -139,7 +147,8 @@ class Truth:
     def note_promotion(self, gtids: Mapping[str, int]) -> None:
         """A doubt is recorded of one server. Its replica inherits the reissued GTIDs, but not that record."""
         for saved in self.saved:
-            if saved.is_missed and saved.gtids and _has_reached(gtids, saved.gtids):
+            is_reached = _has_reached(gtids, saved.gtids) or self._has_reused_timeline(saved, gtids)
+            if saved.is_missed and saved.gtids and is_reached:
                 saved.is_excused = True
 
     def note_copy(self) -> None:
@@ -204,6 +213,10 @@ class Truth:
 
 def _has_reached(gtids: Mapping[str, int], others: Mapping[str, int]) -> bool:
     return all(gtids.get(origin, 0) >= number for origin, number in others.items())
+
+
+def _without_starts(timelines: Mapping[str, int]) -> dict[str, int]:
+    return {name.partition("@")[0]: end for name, end in timelines.items()}
 
 
 def of_databases(commits: frozenset[Commit], databases: tuple[str, ...]) -> frozenset[Commit]:
