@@ -1,6 +1,6 @@
 """Plays "Bring back a server" after a loss of everything, of one database, and of the configuration alone.
 
-The machine has PostgreSQL, a MariaDB whose logs are saved, and a directory. Every printed command is run.
+The machine has a directory, and PostgreSQL and MariaDB with saved logs. Every printed command is run.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ my() { mariadb --no-defaults -S /run/mysqld.sock -u root -Ne "$1"; }
 mariadbd --no-defaults --datadir="$PWD/my" --socket=/run/mysqld.sock --skip-networking $SMALL \
   --log-bin=binlog --binlog-format=ROW >my.log 2>&1 &
 maria=$!
-$bin/pg_ctl -D pg -l log -o "-F -k /run -h 127.0.0.1" start >log
+$bin/pg_ctl -D pg -l log -o "-F -k /run -h 127.0.0.1 --wal-keep-size=1GB" start >log
 until my 'DO 1' 2>log; do kill -0 $maria; sleep 0.1; done
 bin/cron 900 &
 tick() { sed -n "s/^[^ ]* . . . . //; /$1/p" crontab | sed 's/\\%/%/g' | sh -e; }
@@ -95,7 +95,7 @@ def before(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, str]:
     """The machine's disks before the loss, and the id of PostgreSQL's backup."""
     old = web1(tmp_path_factory.mktemp("before"))
     write_repository(old.folder / "mnt/backups", PASSWORD)
-    listing = "hasteward get backups -c postgresql --output json >backups.json"
+    listing = "hasteward get backups -c postgresql --type backup --output json >backups.json"
     done = old.run("sh", "-ec", BOOT + FIRST_DAY + listing, RESTIC_PASSWORD=PASSWORD)
     assert done.returncode == 0, done.stdout + done.stderr
     (backup,) = json.loads((old.folder / "backups.json").read_text())["data"]["backups"]

@@ -414,7 +414,12 @@ class _LogRun:
         self._record(survey, tries_backup=backs_up)
         if not backs_up:
             return LogsResult(broken=report)
-        return LogsResult(broken=report, backup=self._dump_for_successor(), base_due="the saved logs end")
+        due = LogsResult(broken=report, backup=self._dump_for_successor(), base_due="the saved logs end")
+        if dump is None or survey.chain.is_of(self.server.identifiers):
+            return due
+        # Another server, such as a replacement, has been dumped, which starts new logs without a failure.
+        self._warn_of_new_chain(survey.chain, report)
+        return replace(due, broken=None)
 
     def _restart(self, survey: ChainEnds, first: FoundBase, report: BrokenChain) -> LogsResult | None:
         """Start the chain that follows a break, and report the break unless an earlier run has done so."""
@@ -429,9 +434,12 @@ class _LogRun:
         if is_own:
             return replace(restarted, broken=report)
         # The other server may be alive, and only have the same name.
+        self._warn_of_new_chain(chain, report)
+        return restarted
+
+    def _warn_of_new_chain(self, chain: LogChain, report: BrokenChain) -> None:
         text = f"the earlier logs end at {format_moment(chain.until)}: {report.reason}"
         self.context.reporter.emit(Warned("logs.new_chain", text))
-        return restarted
 
     def _is_reported(self, chain: LogChain) -> bool:
         """Return whether an earlier run has recorded that the chain ends."""
