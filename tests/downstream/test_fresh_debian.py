@@ -10,6 +10,7 @@ import email
 import email.policy
 import json
 import os
+import re
 import shutil
 import ssl
 import subprocess
@@ -161,14 +162,19 @@ def test_five_commands_lead_to_verified_backups_and_a_mail_on_failure(debian: De
     debian.sh(install, online=True)
     assert "next: hasteward install-restic" in debian.sh(init, status=4)
     debian.sh(restic, online=True)
-    assert "Keep the password" in debian.sh(init)
+    said = debian.sh(init)
+    assert "Keep the password" in said
+    assert "the servers' configuration in /etc/postgresql" in said
+    (keep_wal,) = re.findall("next: (.*wal_keep_size.*)", said)
+    debian.sh(keep_wal)
     assert "The timer is on: cron" in debian.sh(timer)
 
     # every minute instead of every five, and with a sign of its end
-    debian.sh("sed -i 's|^\\*/5|*|; s| # written|; echo $? >/new; mv /new /ended&|' /etc/cron.d/hasteward")
+    sooner = "/log-jobs skip/{s|^\\*/5|*|; s| # written|; echo $? >/new; mv /new /ended&|}"
+    debian.sh(f"sed -i '{sooner}' /etc/cron.d/hasteward")
     (ended,) = debian.wait_for("ended")
     assert ended.read_text() == "0\n", debian.sh("hasteward get jobs || true")
-    listed = json.loads(debian.sh("hasteward get backups --output json"))["data"]["backups"]
+    listed = json.loads(debian.sh("hasteward get backups --type backup --output json"))["data"]["backups"]
     assert {one["cluster"]: one["verdict"] for one in listed} == {
         "postgresql": "verified",
         "srv-www": "verified",

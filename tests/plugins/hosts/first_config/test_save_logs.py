@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shutil
 import tomllib
 from pathlib import Path
 
@@ -216,3 +217,35 @@ def test_the_commands_of_doctor_take_all_logs_off_site_beside_the_copy_job(machi
     assert "[jobs.logs]   # do not touch" in read(machine, FILE)
     assert "--save-logs" not in read(machine, "again")
     assert read(machine, "sums").split() == ["321", "321"]
+
+
+WITH_PGBACKREST = f"""
+printf '%s\\n' [global] repo1-path=$PWD/archive lock-path=$PWD/lock log-level-file=off start-fast=y \\
+  compress-type=none [main] pg1-path=$PWD/pg pg1-socket-path=/run pg1-user=nobody >/etc/pgbackrest.conf
+pg 'ALTER SYSTEM SET archive_mode = on'
+pg "ALTER SYSTEM SET archive_command = 'SECRET=canary pgbackrest --stanza=main archive-push %p'"
+$bin/pg_ctl -D pg -l log restart >log
+pgbackrest --stanza=main stanza-create
+pgbackrest --stanza=main backup 2>log
+pg 'CREATE TABLE orders AS SELECT 1 AS n'
+mkdir space && pg "CREATE TABLESPACE space LOCATION '$PWD/space'"
+hasteward config init --backups-path "$PWD/backups" >first
+pg 'DROP TABLESPACE space'
+hasteward doctor >checks
+hasteward run backup
+$bin/pg_ctl -D pg -m immediate stop >log
+rm {FILE}
+hasteward config init --backups-path "$PWD/backups" --original-is-gone --yes >lost || true
+"""
+
+
+@pytest.mark.servers
+@pytest.mark.skipif(not shutil.which("pgbackrest"), reason="needs pgBackRest")
+def test_an_archive_of_pgbackrest_is_named_before_and_after_the_loss(machine: Machine) -> None:
+    play(machine, POSTGRESQL + WITH_PGBACKREST)
+
+    first, checks, lost = (read(machine, name) for name in ("first", "checks", "lost"))
+    assert "Only pgBackRest stanza main has the writes since the nightly backup" in first
+    assert "only pgBackRest stanza main has the writes since a backup" in checks
+    assert "archived its log to pgBackRest stanza main, which may have newer data" in lost
+    assert "canary" not in first + checks + lost

@@ -228,11 +228,12 @@ class Jobs:
         for group in groups:
             for repository in repositories:
                 yield self._plan_entry(job, group, repository)
-            if job.follows_copies:
-                own = [repository.name for repository in repositories if repository]
-                for target in self._copy_targets(group[0]):
-                    if target.name not in own:
-                        yield self._plan_entry(job, group, target)
+        # These come last, so that a destination that does not answer holds up no other.
+        own = [repository.name for repository in repositories if repository]
+        for cluster in clusters if job.follows_copies else ():
+            for target in self._copy_targets(cluster):
+                if target.name not in own:
+                    yield self._plan_entry(job, [cluster], target)
 
     def _copy_targets(self, cluster: Table) -> list[Table]:
         """Return the tables of the repositories to which jobs copy the cluster's backups."""
