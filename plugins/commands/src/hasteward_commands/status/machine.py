@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
 
@@ -16,9 +17,10 @@ from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.domain.reading import Absent
 from hasteward.domain.snapshots.tags import text_tag
 from hasteward.domain.suggestion import Flags, Hint, Suggestion
+from hasteward.domain.text import without_passwords
 from hasteward.domain.units import counted
 from hasteward.plugins import Plugins
-from hasteward.ports.request import ClusterRequest
+from hasteward.ports.request import ClusterRequest, RepositoryRequest
 from hasteward_commands.fleet.results import FleetClusterData
 from hasteward_commands.fleet.settings import repositories_of, stall_seconds
 from hasteward_commands.inference.explanations import no_cluster
@@ -29,7 +31,7 @@ from hasteward_commands.status.recoverable import RecoverableData, recoverable_o
 from hasteward_commands.status.results import ClusterStatusData
 from hasteward_commands.status.stored import machine_of, stored_in
 from hasteward_commands.verify.archive_failures import verdict_on_machine
-from hasteward_monitoring.listings import Listings, RepositoryContents, contents_of, repository_name
+from hasteward_monitoring.listings import Listings, RepositoryContents, contents_of
 from hasteward_monitoring.scheduling.evidence import (
     Evidence,
     Fact,
@@ -58,8 +60,7 @@ class LocalMachine:
         self._run = inputs.execution
         self.only = only
         self._fleet = repositories_of(inputs, configured_repositories(inputs)).narrowed(only)
-        is_chosen = inputs.typed("backups_path") or inputs.settings.resolved("backups_path").by_flag
-        self._chosen_location = inputs.repository().location if is_chosen else ""
+        self.chosen = _chosen_repository(inputs, self._fleet.repositories)
         self._inputs = inputs
         self._listings = Listings(self._run, stall_seconds(inputs))
         self._evidence = list(_broken_plugins(self._run.plugins))
@@ -151,14 +152,6 @@ class LocalMachine:
             Evidence(cluster, tuple(stored_in(repositories, cluster, machine, now)))
             for cluster, machine in machines.items()
         ]
-
-    @property
-    def chosen(self) -> str:
-        """The name of the repository that ``--backups-path`` has chosen; "" without that flag."""
-        if not self._chosen_location:
-            return ""
-        names = (contents.name for contents in self._listings if contents.location == self._chosen_location)
-        return next(names, repository_name(self._inputs.repository()))
 
     def in_chosen_repository(self, facts: Sequence[Fact]) -> list[Fact]:
         """Return the facts on what the `chosen` repository has; all `facts` if none is chosen."""
@@ -257,6 +250,19 @@ class LocalMachine:
                     continue
                 facts.append(fact)
             yield Evidence(item.subject, tuple(facts))
+
+
+def _chosen_repository(inputs: Inputs, configured: Mapping[str, RepositoryRequest | HastewardError]) -> str:
+    """Return the name of the `configured` repository that the flag ``--backups-path`` names, or ""."""
+    given = inputs.settings.resolved("backups_path")
+    if not (given.by_flag or inputs.typed("backups_path")):
+        return ""
+    with suppress(HastewardError):  # It is then reported as a repository that cannot be read.
+        location = inputs.repository().location
+        for name, request in configured.items():
+            if not isinstance(request, HastewardError) and request.location == location:
+                return name
+    return given.table or without_passwords(str(given.value))
 
 
 def _repository_of(fact: Fact) -> str:
