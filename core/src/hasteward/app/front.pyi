@@ -23,6 +23,7 @@ from hasteward_commands.engines.request import EnginesRequest as EnginesRequest
 from hasteward_commands.export.request import ExportRequest as ExportRequest
 from hasteward_hosts.first_config.request import FirstConfigRequest as FirstConfigRequest
 from hasteward_hosts.first_config.request import SetMailRequest as SetMailRequest
+from hasteward_hosts.first_config.save_logs import SaveLogsRequest as SaveLogsRequest
 from hasteward_commands.status.request import FleetRequest as FleetRequest
 from hasteward_commands.init.request import InitRequest as InitRequest
 from hasteward_commands.install_restic.request import InstallResticRequest as InstallResticRequest

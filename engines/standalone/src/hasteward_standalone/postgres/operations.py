@@ -9,7 +9,16 @@ from datetime import datetime
 from functools import partial
 from typing import TYPE_CHECKING
 
-from hasteward import Check, CheckStatus, DataOperation, InvalidInput, Refused, Suggestion, check_programs
+from hasteward import (
+    Check,
+    CheckStatus,
+    DataOperation,
+    HastewardError,
+    InvalidInput,
+    Refused,
+    Suggestion,
+    check_programs,
+)
 from hasteward_standalone.operations import DatabaseOperations, KeptDataOperations
 
 if TYPE_CHECKING:
@@ -155,7 +164,13 @@ class Operations(DatabaseOperations):
             raise _only_to_a_time()
         self._require_host()
         destination = partial(writable_destination, self.context)
-        return postgresql.recover(self.context, self.cluster, self._server, options, destination)
+        try:
+            server = self._server()
+        except HastewardError:
+            if options.restore or not (options.into or any(options.chains())):
+                raise
+            server = None  # It would only add the WAL that is not saved yet.
+        return postgresql.recover(self.context, self.cluster, server, options, destination)
 
     def window(self, options: RecoveryOptions) -> RecoveryWindow | None:
         """Return the period that pgBackRest's archive or the saved WAL covers."""

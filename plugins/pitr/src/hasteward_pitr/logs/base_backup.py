@@ -36,7 +36,7 @@ _NO_COMPARISON = Baseline(usual_size=0)
 
 
 @dataclass(slots=True)
-class _WatchedSink:
+class _InterleavedSink:
     """A `DumpSink` that checks the free space and saves the logs between two writes."""
 
     context: EngineContext
@@ -83,7 +83,7 @@ def save_base_backup(
         def produce(sink: SnapshotSink) -> DumpProof:
             sink.prepare()
             guard = space_guard(repository, source)
-            watched = _WatchedSink(context, sink, guard, meanwhile, context.clock.monotonic())
+            watched = _InterleavedSink(context, sink, guard, meanwhile, context.clock.monotonic())
             return cast("BaseBackupSource", source).back_up(watched, repository.open().id[:8])
 
         path = data_path(cluster, "base.tar")

@@ -255,8 +255,9 @@ def test_the_wal_is_saved_over_the_network_with_a_password(site: WalSite) -> Non
     site.db.psql(f"ALTER SYSTEM SET listen_addresses = '127.0.0.1'; ALTER SYSTEM SET port = {port}")
     site.db.stop()
     site.db.start()
-    site.tool.environment["PGPASSWORD"] = "hidden-word"
-    remote = replace(site, flags=("--db-host", "127.0.0.1", "--db-port", port))
+    secret = site.tool.folder / "secret"
+    secret.write_text("hidden-word")
+    remote = replace(site, flags=("--db-host", "127.0.0.1", "--db-port", port, "--secret-file", str(secret)))
 
     said = remote.save()["said"]
     site.db.run("psql", "-p", port, "-c", "INSERT INTO orders VALUES (2)", "shop")
@@ -367,3 +368,28 @@ def test_indexes_are_rebuilt_for_another_collation_and_other_programs_are_refuse
     assert "rebuilt, because the collations of ICU" in str(data["checks"])
     with site.started(data["recovery"]):
         assert site.db.psql(index, "shop") != before
+
+
+@long
+def test_a_standby_gives_the_base_backup_and_the_wal_as_far_as_it_has_replayed(site: WalSite) -> None:
+    db = site.db
+    db.run("pg_basebackup", "-D", db.folder / "standby", "--checkpoint=fast", "--no-sync", "-R")
+    db.run("cp", db.folder / "pg_hba.conf", db.folder / "pg_ident.conf", db.folder / "standby")
+    db.run("tee", db.folder / "standby/postgresql.conf", text="listen_addresses=''\nwal_keep_size=64MB\n")
+    control = ("pg_ctl", "-D", db.folder / "standby", "-l", db.folder / "standby.log", "-w")
+    db.run(*control, "-o", f"-p 5440 -k {db.folder}", "start")
+    standby = replace(site, flags=("--db-port", "5440"))
+    try:
+        standby.save()
+        site.commit()
+        eventually(lambda: db.run("psql", "-XAt", "-p", "5440", "-c", "TABLE orders", "shop") == "1\n2")
+        standby.save()
+        db.run("psql", "-p", "5440", "-c", "SELECT pg_wal_replay_pause()")
+        site.commit()
+        assert site.save()["data"]["logs"]["backup"] == ""
+        assert codes(standby.save(status=REFUSED)) == ["logs.stale"]
+    finally:
+        db.run(*control, "-m", "immediate", "stop")
+    site.lose()
+    site.restore("--at", "latest", "--original-is-gone")
+    assert site.orders() == "1,2,3"

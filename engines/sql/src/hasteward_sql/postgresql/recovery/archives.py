@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import replace
 
 from hasteward import (
     ClusterRef,
     EngineContext,
-    HastewardError,
     Hint,
     HostRef,
     Plan,
@@ -38,13 +36,14 @@ _OFF = "recovery.off"
 def recover(
     context: EngineContext,
     cluster: ClusterRef,
-    connect: Callable[[], Server],
+    server: Server | None,
     options: RecoveryOptions,
     destination_of: Callable[[ClusterRef, Server], Destination],
 ) -> PlannedRecovery:
     """Implement the hook `recover`. `destination_of` describes the live server for a restore.
 
     The saved WAL is preferred, because it needs no live server. pgBackRest may reach further back.
+    `server` may be None only if there is saved WAL or `options.into`, and no restore follows.
     """
     chains = list(options.chains())
     if not chains and options.into:
@@ -56,13 +55,9 @@ def recover(
             ),
             code="recovery.no_saved_logs",
         )
-    if not chains:
-        return pgbackrest.recover(context, cluster, connect(), options, destination_of)
-    server = connect() if options.restore else None
-    destination = destination_of(cluster, server) if server else None
-    if server is None and not options.only_saved:
-        with suppress(HastewardError):  # It only adds the WAL that is not saved yet.
-            server = connect()
+    if server and not chains:
+        return pgbackrest.recover(context, cluster, server, options, destination_of)
+    destination = destination_of(cluster, server) if server and options.restore else None
     try:
         chosen = choose_wal(context, server, chains, options)
     except Refused as refusal:
@@ -86,12 +81,12 @@ def recover(
     return plan_recovery(context, cluster, chosen, options, complete)
 
 
-def window(context: EngineContext, server: Server, options: RecoveryOptions) -> RecoveryWindow:
+def window(context: EngineContext, server: Server, options: RecoveryOptions | None = None) -> RecoveryWindow:
     """Return the period that can be recovered. pgBackRest comes first, so that its faults are reported."""
     try:
         return pgbackrest.window(context, server)
     except Refused as refusal:
-        chain = next(iter(options.chains()), None) if refusal.code == _OFF else None
+        chain = next(iter(options.chains()), None) if options and refusal.code == _OFF else None
         if chain is None:
             raise
     oldest = next(reversed(list(chain.backups())), None)

@@ -9,11 +9,11 @@ from hasteward import DumpProof, DumpSink, EngineContext, RunFailed, SectionWrit
 from hasteward_sql.postgresql.collect.client import environment, text_query, without_prompt
 from hasteward_sql.postgresql.collect.look import read_facts
 from hasteward_sql.postgresql.collect.server import Server
+from hasteward_sql.postgresql.recovery.collations import COLLATIONS
 from hasteward_sql.postgresql.recovery.history import BaseBackup, WalHistory, parse_lsn
 from hasteward_sql.postgresql.recovery.replay import SOURCE_FACTS, platform_of
 from hasteward_sql.postgresql.recovery.wal_pieces import CONFIGURATION_SECTION, FILES_SECTION, SavedBase
 from hasteward_sql.postgresql.recovery.wal_slot import holding_wal
-from hasteward_sql.postgresql.recovery.wal_source import COLLATIONS
 
 #: On Debian these files are outside the data directory. postgresql.auto.conf is always inside.
 _CONFIGURATION = """

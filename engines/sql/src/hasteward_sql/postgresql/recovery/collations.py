@@ -10,8 +10,11 @@ from collections.abc import Iterable, Mapping
 from hasteward import EngineContext, PhaseStarted, Refused, RunFailed
 from hasteward_sql.postgresql.collect.client import query, run_script
 from hasteward_sql.postgresql.collect.server import Server
-from hasteward_sql.postgresql.recovery.wal_source import COLLATIONS
 
+#: SQL for the version of one collation of the C library and of ICU. All of a provider change together.
+COLLATIONS = """(SELECT coalesce(json_object_agg(collprovider, pg_collation_actual_version(oid)), '{}') FROM
+ (SELECT DISTINCT ON (collprovider) oid, collprovider FROM pg_collation
+  WHERE collversion IS NOT NULL AND collprovider IN ('c', 'i') ORDER BY collprovider, oid) samples)"""
 _PROVIDERS = {"c": "the C library", "i": "ICU"}
 #: Since this version a database records the version of its own collation.
 _DATABASE_VERSIONS_FROM = 15

@@ -59,7 +59,7 @@ for d do (
   PATH=${d:+$d:}$PATH
   for p in postgres pg_ctl pg_waldump; do "$p" --version | grep -qE "\) $m([^0-9]|\$)" || exit; done
   p=$(command -v pg_ctl) && echo "${p%/*}"
-  grep -aoE "PostgreSQL $m[ -~]* on [ -~]*-bit" "$(command -v postgres)" | head -n 1 | grep . || echo
+  grep -aoE "PostgreSQL ${m}[ -~]* on [ -~]*-bit" "$(command -v postgres)" | head -n 1 | grep . || echo
   postgres --describe-config | cut -f 1
 ) 2>/dev/null && exit; done
 exit 1"""

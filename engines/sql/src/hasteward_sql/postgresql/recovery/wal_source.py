@@ -28,6 +28,7 @@ from hasteward_sql.postgresql.collect.look import parse_look, read_facts
 from hasteward_sql.postgresql.collect.server import TRANSACTIONS_FIELD, Server, transactions_word
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES, NEW_PREFIX, OLD_PREFIX
 from hasteward_sql.postgresql.recovery import wal_pieces
+from hasteward_sql.postgresql.recovery.collations import COLLATIONS
 from hasteward_sql.postgresql.recovery.history import Stretch, WalHistory, format_lsn, in_utc
 from hasteward_sql.postgresql.recovery.stanza import archive_name
 from hasteward_sql.postgresql.recovery.wal_files import read_wal
@@ -38,10 +39,6 @@ if TYPE_CHECKING:
 
 #: the first version with wal_keep_size, and with a manifest in each base backup
 _OLDEST = 13
-#: SQL for the version of one collation of the C library and of ICU. All of a provider change together.
-COLLATIONS = """(SELECT coalesce(json_object_agg(collprovider, pg_collation_actual_version(oid)), '{}') FROM
- (SELECT DISTINCT ON (collprovider) oid, collprovider FROM pg_collation
-  WHERE collversion IS NOT NULL AND collprovider IN ('c', 'i') ORDER BY collprovider, oid) samples)"""
 #: `now` precedes the reading of the position. A standby has the primary's last word, if it has
 #: replayed all that was sent, and otherwise its last commit.
 _FIELDS = f"""'segment', pg_size_bytes(current_setting('wal_segment_size')),
