@@ -170,7 +170,7 @@ def test_five_commands_lead_to_verified_backups_and_a_mail_on_failure(debian: De
     assert "The timer is on: cron" in debian.sh(timer)
 
     # every minute instead of every five, and with a sign of its end
-    sooner = "/log-jobs skip/{s|^\\*/5|*|; s| # written|; echo $? >/new; mv /new /ended&|}"
+    sooner = "s|^\\*/5|*|; /log-jobs skip/s| # written|; echo $? >/new; mv /new /ended&|"
     debian.sh(f"sed -i '{sooner}' /etc/cron.d/hasteward")
     (ended,) = debian.wait_for("ended")
     assert ended.read_text() == "0\n", debian.sh("hasteward get jobs || true")
@@ -179,7 +179,8 @@ def test_five_commands_lead_to_verified_backups_and_a_mail_on_failure(debian: De
         "postgresql": "verified",
         "srv-www": "verified",
     }
-    assert list(debian.folder.glob("var/mail/admin/new/*")) == []
+    mails = [mail.read_text() for mail in debian.folder.glob("var/mail/admin/new/*")]
+    assert not mails, "".join(mails)
 
     outputs = [debian.sh(check.command) for check in checks]
     assert list(unprinted_lines(checks, outputs)) == []

@@ -16,6 +16,7 @@ from hasteward_monitoring.scheduling.saved_logs import log_failure
 NO_POSITION = "dump.no_recovery"
 #: the errors of a recovery that finds no backup to start from
 NO_BASE = frozenset({"recovery.no_base", "recovery.no_base_backup"})
+_OFF = "recovery.off"
 _RECOVERY_TASKS = (TaskKind.NATIVE_VERIFY, TaskKind.LOGS)
 
 
@@ -24,6 +25,8 @@ def needs_attention(fact: PointInTime, facts: Sequence[Fact]) -> bool:
     if is_declined(facts) or not _is_expected(facts):
         return False
     if any(map(_has_position_gap, facts)) or any(map(_has_stopped_logs, facts)):
+        return False
+    if fact.code == _OFF and not fact.configured and any(map(_awaits_first_logs, facts)):
         return False
     return not (fact.code in NO_BASE and any(map(is_first_backup_missing, facts)))
 
@@ -62,6 +65,11 @@ def _asks_for_recovery(fact: Fact) -> bool:
 def _has_stopped_logs(fact: Fact) -> bool:
     """Return whether the fact already says why no more logs are saved."""
     return bool(log_failure(fact) or (isinstance(fact, SavedLogs) and fact.broken))
+
+
+def _awaits_first_logs(fact: Fact) -> bool:
+    """Return whether a log job has yet to begin the recovery. If it is late or fails, that is the reason."""
+    return isinstance(fact, Scheduled) and fact.command == TaskKind.LOGS and fact.last is None
 
 
 def _has_position_gap(fact: Fact) -> bool:
