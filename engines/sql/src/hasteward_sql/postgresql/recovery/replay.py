@@ -51,16 +51,17 @@ SOURCE_FACTS = f"""json_build_array((SELECT setting FROM pg_config WHERE name = 
   WHERE name = ANY ('{{{",".join(_KEPT_SETTINGS)}}}')),
  coalesce((SELECT rolname FROM pg_roles WHERE oid = 10 AND rolcanlogin), user),
  current_setting('max_prepared_transactions')::int)"""  # noqa: S608  constants
-#: $1 is the major version, and the other arguments are folders. Prints the first that has the programs of
-#: that version, "" being the PATH; then what its server says in version(), and the settings that it knows.
+#: $1 is the major version, $2 are names of settings, and the other arguments are folders. Prints the first
+#: that has the programs of that version; then what its server says in version(), and which of the names it
+#: knows.
 _PROGRAMS = r"""trap : TERM
-m=$1; shift
+m=$1 s=$2; shift 2
 for d do (
   PATH=${d:+$d:}$PATH
   for p in postgres pg_ctl pg_waldump; do "$p" --version | grep -qE "\) $m([^0-9]|\$)" || exit; done
   p=$(command -v pg_ctl) && echo "${p%/*}"
   grep -aoE "PostgreSQL ${m}[ -~]* on [ -~]*-bit" "$(command -v postgres)" | head -n 1 | grep . || echo
-  postgres --describe-config | cut -f 1
+  for n in $s; do ! postgres -C "$n" -D / -c config_file=/dev/null >/dev/null || echo "$n"; done
 ) 2>/dev/null && exit; done
 exit 1"""
 #: $1 folder, $2 and $3 name and text of the history file, $4 the command that fetches WAL; the settings are
@@ -149,7 +150,9 @@ def replay_setup(
     source_programs, recorded, superuser, prepared = source
     usual = f"/usr/lib/postgresql/{major}/bin"
     folders = [options.programs] if options.programs else [source_programs, usual, f"/usr/pgsql-{major}/bin"]
-    answer = capture(context, place, ["sh", "-c", _PROGRAMS, "sh", str(major), *folders])
+    answer = capture(
+        context, place, ["sh", "-c", _PROGRAMS, "sh", str(major), " ".join(scratch_settings()), *folders]
+    )
     if answer.exit_status:
         raise Untried(
             f"{folders[0]} in {place} lacks postgres, pg_ctl or pg_waldump of PostgreSQL {major}",
