@@ -10,7 +10,7 @@ from hasteward.domain.errors import Refused
 from hasteward.domain.snapshots.branch import BranchPosition
 from hasteward.domain.snapshots.identity import Identity, IdentityMatch, describe, match_identity
 from hasteward.domain.snapshots.listing import SnapshotEntry
-from hasteward.domain.snapshots.log_chains import LogChain
+from hasteward.domain.snapshots.log_chains import LogChain, made_at
 from hasteward.domain.snapshots.relation import Relation, relate
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.domain.snapshots.tags import tag_text
@@ -28,7 +28,6 @@ from hasteward_pitr.logs.stored import StoredLogs
 
 #: the refusals of an engine which show that the log lacks changes from now on
 _LOG_IS_INCOMPLETE = frozenset({"recovery.off", "recovery.log_filtered"})
-_BEHIND_DUMP = "the server is behind a later backup, as on an older copy of its volume"
 
 
 @dataclass(frozen=True, slots=True)
@@ -176,16 +175,22 @@ class LogSurveyor:
 
         The break lasts, because the server's position soon passes that of the dump again.
         """
-        broken = LogBreak(_BEHIND_DUMP, has_data=False)
-        if any(found.record.reason == _BEHIND_DUMP for found in chain.own_breaks):
-            return broken
+        later_dumps = self._stored.dumps_after(chain, source.identifiers)
+        for record, snapshot in chain.own_breaks:
+            if record.has_lost_data and any(
+                made_at(dump.snapshot) < made_at(snapshot) for dump in later_dumps
+            ):
+                return LogBreak(record.reason, has_data=False)
         if not provides(source, LogEvidence) or source.boot == tag_text(chain.last_snapshot.tags.boot):
             return None
         self._stored.require_whole()
         timeline = self._stored.timeline
         server = timeline.live_state(Identity(source.identifiers, branch=source.branch, boot=source.boot))
-        dumps = map(timeline.backup_data, self._stored.dumps_after(chain, source.identifiers))
-        return broken if any(relate(dump.state, server) is Relation.UNKNOWN for dump in dumps) else None
+        if any(relate(timeline.backup_data(dump).state, server) is Relation.UNKNOWN for dump in later_dumps):
+            return LogBreak(
+                "the server is behind a later backup, as on an older copy of its volume", has_data=False
+            )
+        return None
 
     def ending(self, server: ServerFacts, chain: LogChain, broken: LogBreak, source: LogSource) -> ChainEnds:
         """Ask the server what it holds, and judge whether it has the data of the broken chain."""
