@@ -98,7 +98,8 @@ def _not_in_logs(timeline: Timeline, taken: RestorableData) -> Iterator[Doubt]:
     """
     if taken.chain is None:
         return
-    for data in reversed(timeline.after(timeline.backup_state(taken.entry.snapshot).time)):
+    since = timeline.backup_state(taken.entry.snapshot).time
+    for data in reversed(timeline.after(taken.time - DOUBT_PERIOD if taken.chain.base_backups else since)):
         is_own = is_same_server(data.state.identifiers, taken.state.identifiers)
         if data.chain or not is_own or data.time >= taken.time:
             continue
@@ -243,7 +244,8 @@ class PassedBackups:
                 last[server, entry.snapshot.tags.selection] = entry
         yield from map(self.timeline.backup_data, last.values())
         own_names = {data.state.name for data in (self.taken, self.logs) if data}
-        yield from (end for end in self.timeline.ends if end.state.name not in own_names)
+        ends = (end for end in self.timeline.ends if not (self.logs and end.chain and end.chain.is_relayed))
+        yield from (end for end in ends if end.state.name not in own_names)
 
     def _matters(self, data: RestorableData) -> bool:
         """Return whether another server's data is newer than the taken data, or may hold other commits."""

@@ -453,9 +453,8 @@ class _Search:
     def _past_harmless_breaks(self, chain: LogChain | None) -> LogChain | None:
         """Return the last chain that has the data of this one. A new base backup comes without a dump."""
         for later in reversed(self._holdings.chains) if self._wish.logs is LogUse.TO_END else ():
-            if chain and later.base_backups and later.id.number > chain.id.number and chain.own_breaks:
-                is_continued = chain.own_breaks[-1].record.is_continued
-                chain = later if is_continued and later.is_of(chain.last_snapshot.identifiers) else chain
+            if chain and chain.is_relayed and later.id.number > chain.id.number:
+                chain = later if later.is_of(chain.last_snapshot.identifiers) else chain
         return chain
 
     def _last_chain_before(self, backup: RestorableData) -> LogChain | None:

@@ -339,13 +339,15 @@ class Timeline:
         yield from (doubt for doubt in self._before_move(end, later) if not breaks or doubt.data is not end)
         if verdicts and verdicts[-1]:
             return
-        has_lost_wal = end.chain and end.chain.base_backups and any(each.has_lost_data for each, _ in breaks)
+        has_wal = bool(end.chain and end.chain.base_backups)
+        has_lost_wal = has_wal and any(each.has_lost_data for each, _ in breaks)
         for suspect in (end, *_backups_before(breaks, later)):
-            following = [data for data in later if data.time > suspect.time]
-            following = [data for data in following if data.selects_all_of(suspect)] or following
+            newer = [data for data in later if data.time > suspect.time]
+            following = [data for data in newer if data.selects_all_of(suspect)] or newer
             if not following:
                 continue
             follows = not breaks and relate(suspect.state, following[0].state).is_unbroken
+            follows &= not (has_wal and shows_break(suspect.state, newer[0].state))  # No dump was pinned.
             is_refuted = suspect is end and has_lost_wal  # Another timeline can have the same number.
             compared = replace(end, state=replace(end.state, position=None)) if is_refuted else suspect
             if not (follows or self._is_kept_by(compared, following)):

@@ -93,6 +93,11 @@ class LogChain:
         return [found for found in self.breaks if self.is_of(found.snapshot.identifiers)]
 
     @property
+    def is_relayed(self) -> bool:
+        """Whether a break has lost nothing, so that a new base backup without a dump follows the chain."""
+        return bool(self.base_backups and self.own_breaks and self.own_breaks[-1].record.is_continued)
+
+    @property
     def open_break(self) -> StoredBreak | None:
         """The break that has ended the chain, or None.
 
