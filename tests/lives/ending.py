@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from .life import Life
-from .moves import Move, Variant
+from .moves import Move
 from .sites import NOTES, Offer, Restore, RestoreAnswer
 from .truth import Data, Kind
 
@@ -107,9 +107,7 @@ class Ending:
         for offer in refusal.advice:
             self._check_offer(PLAIN, offer)
         is_same = self._answer(with_logs.restore).commits == self._answer(without.restore).commits
-        # The WAL is not read, so it may have created a database that a later backup by name lacks.
-        may_have_more = self._site.variant is Variant.POSTGRESQL and Move.NAMED in self._life.moves
-        if is_same and self._life.is_ordinary and Move.RESTORE not in self._life.moves and not may_have_more:
+        if is_same and self._life.is_ordinary and Move.RESTORE not in self._life.moves:
             self._fault(f"{PLAIN} is refused, although {with_logs.restore} has no other commits")
         answer = self._answer(with_logs.restore)
         if not answer.is_refused:

@@ -101,6 +101,8 @@ class SimulatedSite[Server: (SimulatedServer, SimulatedPostgreSQL)](ABC):
     """Implements `Site`."""
 
     _hooks: Any
+    #: a dump of the whole server has them too
+    _builtin_databases: tuple[str, ...] = ()
     _restore: type[SimulatedRestore[Server]]
 
     def __init__(self, variant: Variant) -> None:
@@ -295,12 +297,13 @@ class SimulatedSite[Server: (SimulatedServer, SimulatedPostgreSQL)](ABC):
         for pin in pins_for_break(earlier):
             record_pin(self._repository, earlier, pin, stall_seconds=1)
         dump = self._contents.dumps[tags.run] = self._with_position(self._dump(selection))
+        databases = (*self.primary.directory.tables.databases, *self._builtin_databases)
         manifest_tags = replace(
             tags,
             type=SnapshotType.MANIFEST,
             follows=IN_ORDER,
             history=earlier.history_tag,
-            databases=selection_tag(filter(selection.holds, self.primary.directory.tables.databases)),
+            databases=selection_tag(filter(selection.holds, databases)),
             gaps=self._gap_of_notes(tags) if dump.tables.notes is Notes.UNREADABLE else NO_GAPS,
         )
         self._save(manifest_path(_PATH), manifest_tags, _manifest_of(tags, _PATH, self._catalog()))
@@ -391,6 +394,7 @@ class WalSite(SimulatedSite[SimulatedPostgreSQL]):
 
     _hooks = SimulatedWalEngine()
     _restore = SimulatedWalRestore
+    _builtin_databases = ("postgres",)
 
     def fail_over(self, *, is_behind: bool = False) -> None:
         self.primary, self._standby = self.primary.promote_replica(is_behind=is_behind), self.primary

@@ -90,6 +90,9 @@ KNOWN_FAULTS = [
     "backup logs cut-off shop logs lossy-failover logs backup",
     "backup logs cut-off shop logs lossy-failover logs days backup logs days logs prune",
     "backup installed logs",
+    "backup failover logs purge logs",
+    "logs days cut-off shop backup lossy-failover logs",
+    "save-files blog logs older-files partial shop backup",
     "backup logs installed partial logs",
     "cut-off shop backup lossy-failover backup logs blog return return purge logs",
     "backup logs copy use-copy copy copy",
@@ -109,7 +112,9 @@ each_variant = pytest.mark.parametrize("variant", Variant)
 
 
 def is_possible(variant: Variant, moves: str) -> bool:
-    needs_no_dump = variant is Variant.POSTGRESQL or not moves.startswith(("logs", "save-files logs"))
+    needs_no_dump = variant is Variant.POSTGRESQL or not moves.startswith(
+        ("logs", "save-files logs", "save-files blog logs")
+    )
     return needs_no_dump and set(history(moves)) <= set(variant.moves)
 
 

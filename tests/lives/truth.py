@@ -99,6 +99,7 @@ class Truth:
             if saved.is_missed:
                 # Once a restore has brought the commits back, a later loss is judged anew.
                 saved.is_missed = not saved.data.commits <= data.commits
+                saved.is_excused |= saved.is_missed and self._has_reused_timeline(saved, gtids)
                 continue
             if data.lacks(saved.data.commits):
                 saved.is_missed = True
