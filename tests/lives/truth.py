@@ -135,7 +135,9 @@ class Truth:
     def _has_reused_timeline(self, saved: Saved, gtids: Mapping[str, int]) -> bool:
         """A shortcoming: dumps know a timeline only by its number, which two promotions can both take."""
         is_dump = self.has_timelines and saved.kind is not Kind.LOGS
-        return is_dump and _has_reached(_without_starts(gtids), _without_starts(saved.gtids))
+        starts = dict(name.split("@") for name in gtids) if is_dump else {}
+        timelines = (name.partition("@") for name in saved.gtids)
+        return any(starts.get(number, start) != start for number, _, start in timelines)
 
     def _was_backed_up_elsewhere(self, logs: Saved) -> bool:
         """Return whether a later server's backup has taken over the commits of these logs."""
@@ -214,10 +216,6 @@ class Truth:
 
 def _has_reached(gtids: Mapping[str, int], others: Mapping[str, int]) -> bool:
     return all(gtids.get(origin, 0) >= number for origin, number in others.items())
-
-
-def _without_starts(timelines: Mapping[str, int]) -> dict[str, int]:
-    return {name.partition("@")[0]: end for name, end in timelines.items()}
 
 
 def of_databases(commits: frozenset[Commit], databases: tuple[str, ...]) -> frozenset[Commit]:
