@@ -98,11 +98,9 @@ def _extract(
 def _segments(route: WalRoute, cancelled: threading.Event) -> Iterator[bytes | memoryview]:
     """Yield a tar of the route's WAL as whole segments, with zeros before its start and after its end."""
     size = route.history.segment_size
-    position = route.base.backup.stop
-    if route.parts:
-        position -= position % size
-    chunks = _zeros(route.base.backup.stop - position)
-    sources = [chunks, *map(_bytes_of, route.parts), _zeros(-route.last.end % size if route.parts else 0)]
+    before = route.base.backup.stop % size
+    position = route.base.backup.stop - before
+    sources = [_zeros(before), *map(_bytes_of, route.parts), _zeros(-route.last.end % size)]
     for chunk in (memoryview(chunk) for source in sources for chunk in source):
         if cancelled.is_set():
             raise RunFailed("the base backup could not be restored")
