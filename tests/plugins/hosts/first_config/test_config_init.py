@@ -174,6 +174,7 @@ def test_the_log_job_covers_the_servers_whose_log_is_on(tmp_path: Path) -> None:
         "command": "backup",
         "method": "logs",
         "schedule": "*/5 * * * *",
+        "follow_copies": True,
         "clusters": [logged],
     }
     assert f"The logs of {logged} are saved every five minutes" in done.stdout

@@ -178,6 +178,28 @@ def test_without_a_terminal_the_server_is_unchanged_and_each_obstacle_has_its_co
     assert ["wal_keep_size" in read(machine, name) for name in ("before", "after")] == [True, False]
 
 
+WITH_A_STANDBY = """
+$bin/pg_basebackup -h /run -D standby -R -c fast --no-sync
+$bin/pg_ctl -D standby -l log -o "-F -k /run -p 5433 -h ''" start >log
+until [ "$(pg 'SELECT state FROM pg_stat_replication')" = streaming ]; do sleep 0.1; done
+hasteward config init --backups-path "$PWD/backups"
+pg 'SHOW wal_keep_size' >kept
+"""
+
+
+@pytest.mark.servers
+def test_yes_raises_wal_keep_size_and_adds_the_configuration(machine: Machine) -> None:
+    (machine.etc / "postgresql").mkdir()
+    (machine.etc / "postgresql/pg_hba.conf").touch()
+
+    said = machine.at_a_terminal(POSTGRESQL + WITH_A_STANDBY, {"or Enter for no: ": "yes"})
+
+    assert read(machine, "kept") != "0\n"
+    assert said.count("on the other members too") == 2, said
+    assert "ALTER SYSTEM" not in said
+    assert tomllib.loads(read(machine, FILE))["clusters"]["etc-postgresql"]["path"] == ["/etc/postgresql"]
+
+
 EXISTING_FILE = """
 my 'CREATE DATABASE wiki; CREATE TABLE wiki.pages (n int PRIMARY KEY)'
 pg 'CREATE TABLE orders (n int)'
