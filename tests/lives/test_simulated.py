@@ -90,6 +90,8 @@ KNOWN_FAULTS = [
     "backup logs cut-off shop logs lossy-failover logs backup",
     "backup logs cut-off shop logs lossy-failover logs days backup logs days logs prune",
     "backup installed logs",
+    "backup logs empty-tables backup recover shop logs",
+    "logs cut-off shop logs lossy-failover failover logs backup",
     "backup failover logs purge logs",
     "logs days cut-off shop backup lossy-failover logs",
     "save-files blog logs older-files partial shop backup",

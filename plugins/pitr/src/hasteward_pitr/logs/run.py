@@ -223,7 +223,9 @@ class _LogRun:
             if refusal.code != _LOG_IS_DAMAGED:
                 raise
             self.stored.require_whole()
-            broken = LogBreak(refusal.message, has_data=True)
+            saved = survey.chain.last.range
+            has_forked = self.stored.has_base_backups and survey.source.sizes[saved.file] < saved.end
+            broken = LogBreak(refusal.message, has_data=not has_forked)
             ending = self.surveyor.ending(self.server, survey.chain, broken, survey.source)
             return self._answer_break(replace(ending, newer=survey.newer))
 
@@ -254,7 +256,8 @@ class _LogRun:
         """Return the selection of a dump if only other servers have one of all. Restores find logs by it."""
         wanted = self.options.selection
         own = self.stored.dumps_of(self.server.identifiers)
-        if any(not Selection.of(dump.snapshot.selection).lacks(wanted) for dump in own):
+        with_data = (dump.snapshot for dump in own if not dump.snapshot.empty)
+        if any(not Selection.of(dump.selection).lacks(wanted) for dump in with_data):
             return None
         has_other_logs = len(self.stored.chains_of(self.server.identifiers)) < len(self.stored.chains)
         return wanted if has_other_logs or len(own) < len(self.stored.dumps_of({})) else None
