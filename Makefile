@@ -82,7 +82,7 @@ docs: setup-docs  ## the manual as a site in dist/manual; fails on a broken link
 
 bench: setup  ## measure against the databases' own tools, on a quiet machine (BENCH_ARGS=--write updates the page)
 	@command -v mydumper >/dev/null || { echo 'make bench needs mydumper: apt-get install mydumper' >&2; exit 4; }
-	@for script in peers_postgresql peers_mariadb saved_logs startup other_commands; do \
+	@for script in peers_postgresql peers_mariadb saved_logs lost_server startup other_commands; do \
 	  python bench/$$script.py $(BENCH_ARGS); done
 
 fmt: setup-lint  ## put every file into its one form, with the safe fixes

@@ -415,9 +415,13 @@ class _LogRun:
         is_pausing = self.options.may_back_up and not (is_asked or self._is_backup_allowed())
         backs_up = is_wanted and survey.source is not None and not (is_pausing or survey.live.empty)
         self._record(survey, tries_backup=backs_up)
+        if is_wanted and is_pausing and survey.source:
+            by_hand = Suggestion("backup", self.cluster.flags, method="logs")
+            wait = Hint("the job makes at most one base backup an hour after a break; for one now: ", by_hand)
+            return LogsResult(broken=replace(report, obstacle=wait))
         if not backs_up:
             return LogsResult(broken=report)
-        due = LogsResult(broken=report, backup=self._dump_for_successor(), base_due="the saved logs end")
+        due = LogsResult(broken=report, backup=self._dump_for_successor(), base_due="new logs begin with it")
         if dump is None or survey.chain.is_of(self.server.identifiers):
             return due
         # Another server, such as a replacement, has been dumped, which starts new logs without a failure.

@@ -175,7 +175,8 @@ class LogSurveyor:
 
         The break lasts, because the server's position soon passes that of the dump again.
         """
-        later_dumps = self._stored.dumps_after(chain, source.identifiers)
+        identifiers = source.identifiers
+        later_dumps = self._stored.dumps_after(chain, identifiers)
         for record, snapshot in chain.own_breaks:
             if record.has_lost_data and any(
                 made_at(dump.snapshot) < made_at(snapshot) for dump in later_dumps
@@ -185,7 +186,7 @@ class LogSurveyor:
             return None
         self._stored.require_whole()
         timeline = self._stored.timeline
-        server = timeline.live_state(Identity(source.identifiers, branch=source.branch, boot=source.boot))
+        server = timeline.live_state(Identity(identifiers, branch=source.branch, boot=source.boot))
         if any(relate(timeline.backup_data(dump).state, server) is Relation.UNKNOWN for dump in later_dumps):
             return LogBreak(
                 "the server is behind a later backup, as on an older copy of its volume", has_data=False

@@ -23,6 +23,8 @@ from hasteward_pitr.recover.history import ClusterHistory
 
 #: The codes of gates about the live server. The restore of a backup has to pass the same gates.
 _RESTORE_GATES = ("restore.", "lock.", "snapshot.")
+#: The files need other programs than those at hand, so a dump is the only way.
+_OTHER_PROGRAMS = frozenset({"scratch.programs", "scratch.platform"})
 #: how many backups are searched for one to suggest; each costs a read of the repository
 _MAX_SEARCHED = 5
 
@@ -55,6 +57,9 @@ def suggesting_alternatives(
             )
         if not isinstance(error, Refused | Untried) or error.code.startswith(_RESTORE_GATES):
             raise
+        is_for_copy = options.into and not options.original_is_gone
+        if is_for_copy and error.code not in _OTHER_PROGRAMS:
+            raise  # The restore of a backup would replace the live data.
         with suppress(HastewardError):  # A failure here must not hide the original error.
             _suggest_nearest_backup(error, history, options, command)
         raise

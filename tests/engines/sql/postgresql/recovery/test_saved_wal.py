@@ -78,7 +78,8 @@ def test_a_lost_server_comes_back_from_the_repository_alone_and_its_logs_go_on(s
 
     assert codes(site.save(status=PARTIAL)) == ["logs.broken"]
     assert codes(site.restore(status=REFUSED)) == ["snapshot.newer_logs"]
-    site.restore("--at", "latest", "--original-is-gone")
+    warnings = codes(site.restore("--at", "latest", "--original-is-gone"), "warnings")
+    assert "recovery.not_replaced" not in warnings
     assert (site.orders(), site.orders_at(moment)) == ("1,2,3", "1,2")
 
     assert site.save(status=PARTIAL)["data"]["logs"]["backup"]
@@ -171,6 +172,30 @@ def test_recycled_wal_is_a_break_that_the_job_heals_and_an_older_copy_is_one_tha
 
     site.dump()
     assert site.save(status=PARTIAL)["data"]["logs"]["backup"]
+
+
+@long
+def test_what_no_replay_could_follow_is_a_break_although_it_is_gone_again(site: WalSite) -> None:
+    def healed_break() -> str:
+        logs = site.save(status=PARTIAL)["data"]["logs"]
+        assert logs["backup"]
+        return str(logs["broken"]["reason"])
+
+    site.db.run("mkdir", site.db.folder / "space")
+    site.next_second()
+    site.save()
+    site.db.configure(work_mem="8MB")
+    site.save()
+    site.commit(f"CREATE TABLESPACE cold LOCATION '{site.db.folder}/space'; DROP TABLESPACE cold")
+    assert "tablespace" in healed_break()
+    site.db.configure(wal_level="minimal", max_wal_senders="0")
+    site.commit()
+    site.db.configure(wal_level="replica", max_wal_senders="5")
+    assert "minimal" in healed_break()
+
+    site.lose()
+    site.restore("--at", "latest", "--original-is-gone")
+    assert site.orders() == "1,2"
 
 
 def test_a_replay_that_ends_early_is_no_success(site: WalSite) -> None:

@@ -238,7 +238,7 @@ class RecoveredFiles:
                 restore = Suggestion(
                     "restore", self.cluster.flags, database=database, table=table, replace_table=True
                 )
-                remedy = Hint("once the server runs, to take them from the last dump: ", restore)
+                remedy = Hint("once the server runs, if the last dump has the table: ", restore)
                 yield Lack(
                     LackKind.ROWS, f"{database}.{table}", "it is unlogged, so the WAL lacks its rows", remedy
                 )

@@ -76,7 +76,7 @@ def with_restore(
     options = asked.restore
     server = survey_server(context, login)
     builtin = [] if asked.selection.databases else expected_in_recovery(context, login, server, asked.backups)
-    databases = _selected_databases(server, asked.selection, builtin)
+    databases = _selected_databases(server, asked.selection, builtin, asked.known_databases or ())
     unlogged = unlogged_by_database(context, login, [live.name for live in databases if live.connectable])
     notes: list[str] = []
     if options is None:
@@ -264,10 +264,14 @@ def _absent_database_note(name: str, server: ServerSurvey, asked: RecoveryOption
 
 
 def _selected_databases(
-    server: ServerSurvey, selection: Selection, builtin: Sequence[str] = ()
+    server: ServerSurvey, selection: Selection, builtin: Sequence[str] = (), saved: Sequence[str] = ()
 ) -> list[LiveDatabase]:
-    """Return the selected live databases: by default the `builtin` ones and the users', or else postgres."""
-    names = selection.databases or [*builtin, *(user_databases(server) or BUILTIN_DATABASES[:1])]
+    """Return the selected live databases: by default the `builtin` ones and the users', or else postgres.
+
+    An empty replacement keeps that too if the `saved` databases include a user's.
+    """
+    otherwise = () if set(saved) - set(BUILTIN_DATABASES) else BUILTIN_DATABASES[:1]
+    names = selection.databases or [*builtin, *(user_databases(server) or otherwise)]
     return [live for name, live in server.databases.items() if name in names and selection.holds(name)]
 
 

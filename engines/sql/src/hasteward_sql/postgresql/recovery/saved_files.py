@@ -12,11 +12,13 @@ from typing import Any
 from hasteward import (
     Algorithm,
     EngineContext,
+    Hint,
     Progress,
     Refused,
     RestoreSource,
     RunFailed,
     ScratchLocation,
+    Suggestion,
     Unproven,
     capture,
     upload,
@@ -61,6 +63,11 @@ def fetch_files(
         try:
             configuration = _fetch_base(context, location, source, wal)
             wal.result()
+        except (RunFailed, Unproven) as error:
+            if not (wal.done() and wal.exception()):  # The error of a piece has this hint already.
+                check = Suggestion("check", read_data=True)
+                error.add_hint(Hint("a check finds damage, so that an older base backup is taken: ", check))
+            raise
         finally:
             cancelled.set()
     return configuration

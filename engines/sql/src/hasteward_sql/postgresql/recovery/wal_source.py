@@ -22,6 +22,7 @@ from hasteward import (
     ServerLook,
     Suggestion,
     Warned,
+    capture,
     some_of,
 )
 from hasteward_sql.postgresql.collect.look import parse_look, read_facts
@@ -50,7 +51,14 @@ _FIELDS = f"""'segment', pg_size_bytes(current_setting('wal_segment_size')),
  {TRANSACTIONS_FIELD}, 'collations', {COLLATIONS},
  'archive', CASE WHEN current_setting('archive_mode') <> 'off' THEN current_setting('archive_command') END,
  'tablespaces', array(SELECT spcname FROM pg_tablespace WHERE spcname NOT IN ('pg_default', 'pg_global')),
+ 'tablespaces_changed', (pg_stat_file('pg_tblspc')).modification,
+ 'programs', (SELECT setting FROM pg_config WHERE name = 'BINDIR'),
  'databases', array(SELECT datname FROM pg_database)"""  # noqa: S608  constants
+#: the detail that has the time at which a tablespace was last created or dropped
+_TABLESPACES = "tablespaces"
+#: $1 is the folder of the programs, $2 the data directory, $3 a timeline, and $4 and $5 are positions.
+_MINIMAL_LEVEL = """export LC_ALL=C PATH="$1:$PATH"
+pg_waldump -p "$2/pg_wal" -t "$3" -s "$4" -e "$5" -r XLOG | grep 'PARAMETER_CHANGE.*wal_level=minimal'"""
 _ONLY_DUMPS = "without an archive of the WAL, a lost server costs all writes since the last backup"
 
 
@@ -61,7 +69,7 @@ def find_wal(context: EngineContext, server: Server) -> WalSource:
     server = replace(server, transactions=transactions_word(facts))
     if facts["level"] == "minimal":
         raise Refused(
-            "the server's wal_level is minimal, so its WAL lacks changes",
+            "with wal_level = minimal, the server's WAL lacks changes",
             hint="ALTER SYSTEM SET wal_level = replica; and restart the server",
             code="recovery.off",
         )
@@ -145,8 +153,33 @@ class WalSource:
         return LogPosition(file_of(own.timeline), own.end)
 
     def check(self, saved: LogRange, until: datetime) -> LogBreak | None:
+        """Return None if the server's WAL continues the range, and a replay can follow it."""
+        return self._find_hole(saved) or self._find_obstacle(saved, until)
+
+    def _find_obstacle(self, saved: LogRange, until: datetime) -> LogBreak | None:
+        """Return what has come and gone since the range was saved, and would stop a replay."""
+        if self.stretches[saved.file].end != self.end or saved.end == self.end:
+            return None  # The files of a promoted standby have their own times.
+        changed = self.facts["tablespaces_changed"]
+        if changed != saved.details.get(_TABLESPACES) and datetime.fromisoformat(changed) >= until:
+            return LogBreak(
+                "a tablespace has existed since, whose creation cannot be replayed", has_data=True
+            )
+        if saved.details.get("boot") != self.boot and self._had_minimal_level(saved):
+            return LogBreak("the server has run with wal_level = minimal since", has_data=True)
+        return None
+
+    def _had_minimal_level(self, saved: LogRange) -> bool:
+        """Return whether pg_waldump finds that after the range. Elsewhere, only a replay shows it."""
+        login = self.server.login
+        if login.address.remote:
+            return False
+        span = (str(timeline_of(saved)), format_lsn(saved.end), format_lsn(self.end))
+        argv = ["sh", "-c", _MINIMAL_LEVEL, "sh", self.facts["programs"], self.server.directory, *span]
+        return capture(self.context, login.place, argv).exit_status == 0
+
+    def _find_hole(self, saved: LogRange) -> LogBreak | None:
         """Return None if the server's history has the end of the range, or has forked off before that."""
-        del until
         live = self.stretches.get(saved.file)
         is_current = live is not None and live.end == self.end
         if self._is_behind(saved):
@@ -224,7 +257,7 @@ class WalSource:
         is_up_to_date = end == self.end
         until = datetime.fromisoformat(self.facts["until"])
         details = wal_pieces.details_of(stretch, until if is_up_to_date else None)
-        details["boot"] = self.boot
+        details |= {"boot": self.boot, _TABLESPACES: self.facts["tablespaces_changed"]}
         for provider, version in self.facts["collations"].items():
             details[wal_pieces.COLLATION + provider] = version or ""
         if is_up_to_date:
@@ -312,5 +345,5 @@ def _went_back(saved: LogRange) -> LogBreak:
 
 def _recycled(position: int) -> str:
     return (
-        f"the server has recycled its WAL at {format_lsn(position)} before it was saved: raise wal_keep_size"
+        f"the server has recycled its WAL at {format_lsn(position)} before it was saved, beyond wal_keep_size"
     )
