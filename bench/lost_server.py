@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import argparse
 import os
+import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -26,6 +27,9 @@ from hasteward_lab.programs import postgres_bin
 
 #: about as much WAL as the dump has bytes
 WORK = "UPDATE orders SET price = price + 1 WHERE id % 10 = 0 AND id <= (SELECT max(id) / 4 FROM orders)"
+#: After its last change, a server logs which transactions are running, within 15 seconds.
+_QUIET_SECONDS = 20
+_SETTINGS = "-c archive_mode=on -c wal_keep_size=8GB -c autovacuum=off -c checkpoint_timeout=1h"
 _OPTIONS = "process-max=2\nrepo1-cipher-type=aes-256-cbc\nrepo1-cipher-pass=bench\n[shop]"
 #: $C leads to the programs, and $H is the lost server's folder.
 START = """$C pg_ctl -D $H/new -l $H/new.log -o "-k $H -c listen_addresses=" -w -t 3600 start"""
@@ -44,9 +48,10 @@ $C pg_restore -U postgres -j2 -C -d postgres $H/dump
 def rows(options: argparse.Namespace) -> Iterator[Row]:
     programs = postgres_bin(None)
     drop = "setpriv --reuid=65534 --regid=65534 --clear-groups " if os.getuid() == 0 else ""
-    with repositories() as stored, server(programs, "-c archive_mode=on -c wal_keep_size=8GB") as home:
-        prefix = f"{drop}env -C / PGHOST={home} PATH={programs}:/usr/bin:/bin"
-        on = postgresql_server.Server(f"{prefix} ", (*WHERE, "--via", prefix), stored)
+    with repositories() as stored, server(programs, _SETTINGS) as home:
+        via = f"env PGHOST={home} PATH={programs}:/usr/bin:/bin"
+        prefix = f"{drop}env -C / {via}"
+        on = postgresql_server.Server(f"{prefix} ", (*WHERE, "--via", via), stored)
         text = PGBACKREST.format(home=home).replace("[shop]", _OPTIONS)
         Path(home, "pgbackrest.conf").write_text(text, encoding="utf-8")
         tool = f"pgbackrest --config={home}/pgbackrest.conf --stanza=shop"
@@ -68,6 +73,8 @@ def rows(options: argparse.Namespace) -> Iterator[Row]:
         newest = on.psql(TOTAL, "shop0")
         pipe(f"{prefix} {tool} check")
         save()
+        time.sleep(_QUIET_SECONDS)
+        save()
         with mariadb_server.started("host", 0, *saved_logs.OPTIONS) as mariadb:
             mariadb.fill("small", 1)
             saved_logs.begin(mariadb)
@@ -79,7 +86,7 @@ def rows(options: argparse.Namespace) -> Iterator[Row]:
 
         def lose() -> None:
             stop = f"for d in data new; do {prefix} pg_ctl -D {home}/$d -m immediate stop || :; done"
-            pipe(f"{stop}; rm -rf {home}/new; sync")
+            pipe(f"{stop}; rm -rf {home}/new; {prefix} mkdir -m 700 {home}/new; sync")
 
         def ours() -> Taken:
             into = ("--at", "latest", "--into", f"{home}/new", "--original-is-gone", "--yes")

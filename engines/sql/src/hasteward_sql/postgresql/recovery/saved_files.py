@@ -58,10 +58,13 @@ def fetch_files(
 ) -> Any:
     """Fill the folders ``data`` and ``wal``, and return the configuration in the base backup."""
     cancelled = threading.Event()
+    algorithm = capture(context, location.place, ["true"]).algorithm
     with ThreadPoolExecutor(1) as pool:
-        wal = pool.submit(_extract, context, location, "wal", _segments(route, cancelled))
+        wal = pool.submit(
+            _extract, context, location, "wal", _segments(route, cancelled), algorithm=algorithm
+        )
         try:
-            configuration = _fetch_base(context, location, source, wal)
+            configuration = _fetch_base(context, location, source, wal, algorithm)
             wal.result()
         except (RunFailed, Unproven) as error:
             if not (wal.done() and wal.exception()):  # The error of a piece has this hint already.
@@ -74,7 +77,11 @@ def fetch_files(
 
 
 def _fetch_base(
-    context: EngineContext, location: ScratchLocation, source: RestoreSource, wal: Future[None]
+    context: EngineContext,
+    location: ScratchLocation,
+    source: RestoreSource,
+    wal: Future[None],
+    algorithm: Algorithm,
 ) -> Any:
     def reported(chunks: Iterator[memoryview], total: int) -> Iterator[memoryview]:
         done = 0
@@ -91,15 +98,26 @@ def _fetch_base(
         if section.kind == CONFIGURATION_SECTION:
             configuration = json.loads(decoded(b"".join(map(bytes, content))))
         else:
-            _extract(context, location, "data", reported(iter(content), section.length))
+            # If the host can compute the stored digest, nothing needs to be computed here.
+            known = section.digest if algorithm == section.algorithm else ""
+            tar = reported(content.fed() if known else iter(content), section.length)
+            _extract(context, location, "data", tar, algorithm=algorithm, known=known)
     return configuration
 
 
 def _extract(
-    context: EngineContext, location: ScratchLocation, name: str, tar: Iterator[bytes | memoryview]
+    context: EngineContext,
+    location: ScratchLocation,
+    name: str,
+    tar: Iterator[bytes | memoryview],
+    *,
+    algorithm: Algorithm,
+    known: str = "",
 ) -> None:
     argv = ["sh", "-c", _EXTRACT, "sh", f"{location.folder}/{name}"]
-    upload(context, location.place, argv, tar, what="tar", algorithm=Algorithm.SHA256, with_digest=False)
+    upload(
+        context, location.place, argv, tar, what="tar", algorithm=algorithm, known=known, with_digest=False
+    )
 
 
 def _segments(route: WalRoute, cancelled: threading.Event) -> Iterator[bytes | memoryview]:
