@@ -46,6 +46,7 @@ class SimulatedWal(WalSource):
             "recovery": False,
             "collations": {},
             "archive": None,
+            "tablespaces_changed": "2000-01-01T00:00:00+00:00",
             "databases": directory.tables.databases,
             "directory": directory,
         }
@@ -58,6 +59,9 @@ class SimulatedWal(WalSource):
 
     def disk_sizes(self) -> tuple[int, ...]:
         return ()
+
+    def _had_minimal_level(self, _saved: object) -> bool:
+        return False
 
     def _read(self, span: range, take: Callable[[int, bytes], None]) -> bool:
         directory = self.facts["directory"]

@@ -99,6 +99,8 @@ KNOWN_FAULTS = [
     "cut-off shop backup lossy-failover backup logs blog return return purge logs",
     "backup logs copy use-copy copy copy",
     "logs backup restart logs",
+    "logs partial shop logs empty recover backup",
+    "partial failover shop logs return backup",
     "failover shop backup return logs",
     "backup logs empty recover partial shop logs",
     "save-files logs blog backup older-files logs",

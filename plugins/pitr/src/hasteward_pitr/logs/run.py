@@ -15,6 +15,7 @@ from hasteward.domain.errors import Refused
 from hasteward.domain.events import StepDone, Warned
 from hasteward.domain.moment import format_moment
 from hasteward.domain.plan import Plan, Step
+from hasteward.domain.recovery.current_series import cluster_selection
 from hasteward.domain.snapshots.descriptions import describe_snapshot
 from hasteward.domain.snapshots.gaps import truncate_text
 from hasteward.domain.snapshots.identity import Identity, may_be_same, to_tag
@@ -318,8 +319,23 @@ class _LogRun:
             last = self.writer.renew(source, replace(last, seen=seen))
         result = self._finish(source, last, chain.last_snapshot.id)
         if self.stored.has_base_backups and not newer:
-            return replace(result, base_due=why_base_is_due(chain, last, self.context.clock.now()))
+            due = why_base_is_due(chain, last, self.context.clock.now())
+            return replace(result, backup=self._dump_beside_first(chain), base_due=due)
         return result
+
+    def _dump_beside_first(self, chain: LogChain) -> Selection | None:
+        """Return the selection of a dump if the cluster has just got its first, and that has less.
+
+        A recovery brings back the databases that the dumps select, which would then be too few.
+        """
+        wanted = self.options.selection
+        dumps = self.stored.dumps_of({})
+        are_new = bool(dumps) and dumps == self.stored.dumps_after(chain, self.server.identifiers)
+        return (
+            wanted
+            if are_new and cluster_selection(dumps).lacks(replace(wanted, exclude_table_data=()))
+            else None
+        )
 
     def _heal(self, chain: LogChain, source: LogSource, last: LogPiece) -> LogPiece:
         """Take back the chain's recorded breaks. The log has just been saved from its seam to its end."""

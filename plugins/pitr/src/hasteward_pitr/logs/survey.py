@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
+from hasteward.domain.recovery.current_series import current_backups
 from hasteward.domain.snapshots.branch import BranchPosition
 from hasteward.domain.snapshots.identity import Identity, IdentityMatch, describe, match_identity
 from hasteward.domain.snapshots.listing import SnapshotEntry
@@ -126,6 +127,8 @@ class LogSurveyor:
             raise exclusion_error(names)
 
         server = self._facts(source.identifiers)
+        if self._stored.has_base_backups and (names := self._left_out_by_dumps(source, allowed)):
+            raise exclusion_error(names)
         search = BaseSearch(
             self._context,
             self._repository,
@@ -152,6 +155,17 @@ class LogSurveyor:
                 code="logs.no_base",
             )
         return NoChain(server, first, source)
+
+    def _left_out_by_dumps(self, source: LogSource, allowed: Collection[str]) -> list[str]:
+        """Return what all current series of dumps leave out, and may not be in the logs or base backups.
+
+        As with logs that continue a dump, a database that nobody has named only keeps a first chain from
+        starting.
+        """
+        dumps = current_backups([dump for dump in self._stored.dumps_of({}) if not dump.snapshot.empty])
+        databases = tuple if self._stored.chains else source.databases
+        lacks = [unallowed(Selection.of(dump.snapshot.selection), allowed, databases) for dump in dumps]
+        return [name for name in lacks[0] if all(name in other for other in lacks)] if lacks else []
 
     def _compare(self, server: ServerFacts, chain: LogChain, search: BaseSearch) -> ChainGoesOn | ChainEnds:
         """Compare the server's own chain with its log."""

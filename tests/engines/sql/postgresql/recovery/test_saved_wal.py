@@ -269,6 +269,9 @@ def test_a_server_whose_wal_cannot_be_saved_is_told_why(site: WalSite) -> None:
     site.db.psql(f"CREATE TABLESPACE cold LOCATION '{site.db.folder}/space'")
     assert "it has cold" in refusal(site)
     assert (site.types(), site.db.psql(SLOTS)) == ([], "0")
+    site.db.psql("DROP TABLESPACE cold")
+    site.tool.answer("backup", *site.where, "--exclude-table-data", "shop.public.orders")
+    assert "--logs-may-contain shop.public.orders" in refusal(site)
 
 
 @long
