@@ -120,7 +120,7 @@ class Truth:
             # An upgrade gives another system identifier too. Only logs that end there are a sign of a break.
             *_, holder = (other for other in self.saved if saved.data.commits <= other.data.commits)
             logs = (other for other in self.saved if other.kind is Kind.LOGS)
-            return all(holder.gtids.keys().isdisjoint(other.gtids) for other in logs)
+            return all(holder.first_gtids.keys().isdisjoint(other.first_gtids) for other in logs)
         if self._has_reused_timeline(saved, gtids):
             return True
         if saved.gtids:

@@ -74,6 +74,8 @@ printf '%s\\n' "$d"
 cat >/dev/null
 [ "$needed" = 0 ] || {{ kill -KILL $!; wait; }} 2>/dev/null
 [ -z "$1" ] || [ ! -f "$d/{KEPT_FILE}" ] || exit 0{REMOVE_SCRIPT}"""
+#: the path of a Unix socket has at most 107 bytes
+_SOCKET_FOLDER_BYTES = 80
 #: prints the link that `_GUARD` has made to the folder $1
 _LINK = 'for l in /var/tmp /tmp; do [ ! -h "$l/${1##*/}" ] || exec printf %s "$l/${1##*/}"; done'
 #: prints where `_GUARD` would create the folder of a recovery
@@ -86,7 +88,7 @@ class ScratchLocation:
 
     The server uses only `folder`, and MUST write its process id to the file ``pid`` there. `host` is the
     shortest command prefix that leads to the server's user, for commands that are shown to people.
-    `short_folder` is a link to `folder` whose path is short enough for a socket, if that may not be.
+    `short_folder` is a link to `folder` whose path is short enough for a socket, if that is not.
     """
 
     place: Place
@@ -159,7 +161,8 @@ def scratch_folder(
                 refusal = _no_space_error(folder, free, room, beside)
                 refusal.hint = more_space
                 raise refusal
-            link = capture(context, place, ["sh", "-c", _LINK, "sh", folder]).stdout if inside else b""
+            is_long = beside is not None and len(os.fsencode(folder)) > _SOCKET_FOLDER_BYTES
+            link = capture(context, place, ["sh", "-c", _LINK, "sh", folder]).stdout if is_long else b""
             yield ScratchLocation(place, folder, host, os.fsdecode(link))
         except BaseException as error:
             if _end_guard(context, guard, folder) and isinstance(error, Exception):

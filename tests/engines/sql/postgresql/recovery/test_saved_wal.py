@@ -25,6 +25,8 @@ from tests.engines.sql.postgresql.support.wal_kit import WalSite, wal_site
 pytestmark = [pytest.mark.servers, pytest.mark.timeout(600)]
 long = pytest.mark.long
 INVALID, FAILED, PARTIAL, REFUSED, UNPROVEN = 3, 1, 5, 21, 22
+#: too long for a socket below it
+NEW = "new directory " + "x" * 60
 SLOTS = "SELECT count(*) FROM pg_replication_slots"
 BACKUPS = "SELECT count(*) FROM pg_stat_progress_basebackup"
 #: about 3 MB of WAL, in several segments
@@ -62,7 +64,7 @@ def shim(site: WalSite, program: str, script: str) -> None:
 
 
 def restored_into(site: WalSite, *more: str, status: int = 0) -> dict[str, Any]:
-    return site.restore("--into", str(site.db.folder / "new"), *more, status=status)
+    return site.restore("--into", str(site.db.folder / NEW), *more, status=status)
 
 
 def test_a_lost_server_comes_back_from_the_repository_alone_and_its_logs_go_on(site: WalSite) -> None:
@@ -128,7 +130,7 @@ def test_a_copy_of_a_moment_is_inert_and_says_what_it_lacks(site: WalSite) -> No
     assert [lack["name"] for lack in answer["data"]["lacks"]] == ["shop.public.sessions"]
     with site.started(answer["data"]["recovery"]):
         ask = "SELECT max(id), current_setting('max_logical_replication_workers') FROM orders"
-        assert site.db.run("psql", "-XAt", "-h", "/var/tmp", "-p", "5499", "-c", ask, "shop") == "2|0"
+        assert site.db.run("psql", "-XAt", "-h", "/tmp", "-p", "5499", "-c", ask, "shop") == "2|0"
         assert codes(restored_into(site, "--at", moment, status=REFUSED)) == ["restore.directory"]
     assert site.orders() == "1,2,3"
 
@@ -209,7 +211,7 @@ def test_a_replay_that_ends_early_is_no_success(site: WalSite) -> None:
 
     answer = restored_into(site, "--at", "latest", "--programs", str(site.db.programs), status=REFUSED)
 
-    assert (codes(answer), (site.db.folder / "new").exists()) == (["recovery.not_reached"], False)
+    assert (codes(answer), (site.db.folder / NEW).exists()) == (["recovery.not_reached"], False)
 
 
 def test_a_copy_and_a_prune_keep_what_a_recovery_needs_and_no_other_base_backup(

@@ -135,6 +135,8 @@ _DETACHED = {
     "primary_conninfo": "",
     "restore_command": "",
 }
+#: where a copy listens; the source's folder may not exist here
+_SOCKETS = "/tmp"  # noqa: S108  PostgreSQL's own default
 _HEADING = "# The source's settings when its base backup was made, without the paths of its files.\n"
 _PREPARED = "SELECT count(*) FROM pg_prepared_xacts"
 
@@ -219,8 +221,7 @@ class RecoveredFiles:
         """Return the command that starts the server. A copy gets no port, and connects to nothing."""
         argv = [f"{self.setup.programs}/pg_ctl", "-D", directory, "-l", f"{directory}/server.log", "start"]
         if is_copy:
-            sockets = self.location.short_folder.rpartition("/")[0]
-            argv = ["env", *NO_CONNECTIONS, *argv, "-o", shlex.join(["-h", "", "-k", sockets, "-p", "5499"])]
+            argv = ["env", *NO_CONNECTIONS, *argv, "-o", shlex.join(["-h", "", "-k", _SOCKETS, "-p", "5499"])]
         return scratch_command(ScratchLocation(self.shown, "", self.shown), argv)
 
     def _lacks(self) -> Iterator[Lack]:
