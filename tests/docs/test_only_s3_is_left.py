@@ -60,6 +60,7 @@ def machine(folder: Path, name: str) -> Machine:
     (machine.etc / "hasteward").mkdir()
     (machine.etc / "hasteward/s3-credentials").write_text(CREDENTIALS)
     (machine.etc / "hasteward/s3-credentials").chmod(0o600)
+    machine.environment["TMPDIR"] = "/run"  # short enough for the socket of a scratch server
     return machine
 
 

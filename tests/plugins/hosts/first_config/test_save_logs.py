@@ -79,6 +79,7 @@ def machine(tmp_path: Path) -> Machine:
     for name in ("backups", "offsite"):
         write_repository(tmp_path / name, PASSWORD)
     machine.environment["RESTIC_PASSWORD"] = PASSWORD
+    machine.environment["TMPDIR"] = "/run"  # short enough for the socket of a scratch server
     return machine
 
 

@@ -337,11 +337,12 @@ class Timeline:
         later = [data for data in self.after(end.time) if not self._is_rival_server(end, data)]
         # A break's verdict is about the chain, and not about the backups that have followed it.
         yield from (doubt for doubt in self._before_move(end, later) if not breaks or doubt.data is not end)
-        if verdicts and verdicts[-1]:
-            return
         has_wal = bool(end.chain and end.chain.base_backups)
         has_lost_wal = has_wal and any(each.has_lost_data for each, _ in breaks)
-        for suspect in (end, *_backups_before(breaks, later)):
+        suspects = [end, *_backups_before(breaks, later)]
+        if verdicts and verdicts[-1]:  # No later dump pins the partial ones that a loss of WAL has taken.
+            suspects = [data for data in suspects if has_lost_wal and not data.selects_all_of(end)]
+        for suspect in suspects:
             newer = [data for data in later if data.time > suspect.time]
             following = [data for data in newer if data.selects_all_of(suspect)] or newer
             if not following:
