@@ -60,7 +60,7 @@ def test_no_pattern_backtracks_without_end(pattern: str) -> None:
         ({"path": ("/caf\udce9",)}, r"--path '/caf.udce9' is not UTF-8; name a directory above it"),
         ({"into": ""}, "--into '' is not an absolute path"),
         ({"into": "/"}, "--into '/' is not an absolute path"),
-        ({"db_type": "postgres", "path": (), "into": "/x"}, "--into is for --db-type files"),
+        ({"db_type": "mariadb", "path": (), "into": "/x"}, "--into is for --db-type files"),
     ],
 )
 def test_bad_input_is_named(options: dict[str, object], message: str) -> None:
