@@ -10,6 +10,8 @@ from made_snapshots import at
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.snapshots.listing import Snapshot
 from hasteward.domain.snapshots.log_histories import log_histories
+from hasteward_pitr.port import RecoveryOptions, RecoveryTarget
+from hasteward_pitr.recover.hints import newer_backup_error
 
 from tests.core.domain.recovery.servers import Server, logs_of, passed
 
@@ -77,3 +79,15 @@ def test_the_recoverable_period_begins_after_the_end_of_the_base_backup() -> Non
     (history,) = log_histories([server.chain])
 
     assert history.recoverable_period([]) == (at(1.01) + timedelta(seconds=1), at(1.5))
+
+
+def test_a_directory_is_refused_for_a_newer_dump_with_the_way_to_either() -> None:
+    server, base = with_wal()
+    dump = dump_beside_logs(server, 2)
+    options = RecoveryOptions(RecoveryTarget(latest=True), into="/srv/new")
+
+    refusal = newer_backup_error(dump, server.chain, "hasteward restore", options)
+
+    to_server, to_directory = str(refusal.hint).splitlines()
+    assert to_server.endswith(f"hasteward restore --snapshot {dump.short_id}")
+    assert to_directory.endswith(f"--at latest --into /srv/new --snapshot {base.short_id}")
