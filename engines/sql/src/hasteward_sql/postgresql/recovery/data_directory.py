@@ -147,7 +147,7 @@ def check_directory(context: EngineContext, host: HostRef, directory: str) -> st
     said = one_line(answer.stdout.decode(errors="replace") or answer.stderr)
     if answer.exit_status:
         raise Refused(
-            f"{directory} in {host} {said}",
+            f"the data cannot go there: {directory} in {host} {said}",
             hint="give --into a new or empty directory that the server's user may write to",
             code="restore.directory",
         )

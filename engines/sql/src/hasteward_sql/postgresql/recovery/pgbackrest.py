@@ -70,7 +70,7 @@ def window(context: EngineContext, server: Server) -> RecoveryWindow:
     except Untried as error:
         # If the archiver fails too, the repository is not just unreadable for this user.
         if fault := read_wal_state(context, server.login).archiver_fault:
-            text = f"{fault}, and {error.message}"
+            text = f"{fault}, and the archive cannot be read: {error.message}"
             raise Refused(text, hint=error.hint, code="recovery.archiver") from error
         raise
     earliest = live.backups[0].earliest

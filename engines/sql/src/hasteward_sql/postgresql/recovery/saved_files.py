@@ -184,5 +184,7 @@ def join_wal(
     answer = capture(context, location.place, ["sh", "-c", _JOIN, "sh", *arguments])
     if answer.exit_status:
         raise Refused(
-            f"the base backup's own WAL cannot be used: {one_line(answer.stderr)}", code="recovery.archive"
+            f"the base backup's own WAL cannot be used: {one_line(answer.stderr)}",
+            hint="check the free space in the scratch directory, or name another base backup with --snapshot",
+            code="recovery.archive",
         )

@@ -140,6 +140,7 @@ def _unsaved_pieces(live: WalSource, last: LogRange) -> Iterator[SavedRange]:
             if not is_whole:
                 raise Refused(
                     f"the server has recycled its WAL at {format_lsn(span.start)} before it was saved",
+                    hint="raise wal_keep_size, or save the logs more often",
                     code="recovery.archive",
                 ).with_moment(
                     "for all that is saved", (wal_pieces.until_of(last) or live.until).replace(microsecond=0)

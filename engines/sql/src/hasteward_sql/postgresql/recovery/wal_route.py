@@ -53,7 +53,8 @@ def find_route(pieces: Sequence[SavedRange], bases: Iterable[SavedBase], time: d
         count = next(reaching, 0)
     if time and not count:
         end = max(filter(None, (until_of(piece.range) for piece in pieces)), default=None)
-        refusal = Refused(f"the saved WAL ends before {in_utc(time)}", code="recovery.outside_window")
+        text = f"the saved WAL ends before {in_utc(time)}"
+        refusal = Refused(text, hint="give an earlier moment", code="recovery.outside_window")
         raise refusal.with_moment("for all that is saved", end.replace(microsecond=0)) if end else refusal
     too_late = []
     for base in bases:
@@ -65,8 +66,13 @@ def find_route(pieces: Sequence[SavedRange], bases: Iterable[SavedBase], time: d
         first = min(too_late, key=lambda backup: backup.ended)
         text = f"{in_utc(time)} is before the end of base backup {first.name}, and no earlier one leads there"
         earliest = first.earliest.replace(microsecond=0)
-        raise Refused(text, code="recovery.outside_window").with_moment("for the earliest moment", earliest)
-    raise Refused("no base backup leads to that part of the saved WAL", code="recovery.no_base_backup")
+        refusal = Refused(text, hint="give a later moment", code="recovery.outside_window")
+        raise refusal.with_moment("for the earliest moment", earliest)
+    raise Refused(
+        "no base backup leads to that part of the saved WAL",
+        hint="give another moment, or restore a dump",
+        code="recovery.no_base_backup",
+    )
 
 
 def _untils(pieces: Sequence[SavedRange]) -> Iterator[datetime | None]:

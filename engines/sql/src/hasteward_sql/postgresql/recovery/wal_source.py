@@ -146,10 +146,13 @@ class WalSource:
         base = SavedBase.of(backup.manifest, backup.snapshot_id)
         own = base.history.stretches(base.backup.stop)[-1]
         live = self.stretches.get(file_of(own.timeline))
+        hint = "make a new base backup with --new-base"
         if live is None or live.start != own.start or live.end < own.end:
-            raise Refused("is not in the server's history", code="recovery.no_base")
+            raise Refused("is not in the server's history", hint=hint, code="recovery.no_base")
         if not self._has_wal_at(own.end):
-            raise Refused("is followed by WAL that the server has recycled", code="recovery.no_base")
+            raise Refused(
+                "is followed by WAL that the server has recycled", hint=hint, code="recovery.no_base"
+            )
         return LogPosition(file_of(own.timeline), own.end)
 
     def check(self, saved: LogRange, until: datetime) -> LogBreak | None:
@@ -228,7 +231,8 @@ class WalSource:
                 earlier_seam = last.seam if last and is_same_file else ""
                 details = self.details_of(stretch, span.stop)
                 return LogRange(start.file, span.start, span.stop, str(seam or earlier_seam), details)
-        raise Refused(_recycled(offset), code="recovery.log_broken")
+        hint = "raise wal_keep_size, or save the logs more often"
+        raise Refused(_recycled(offset), hint=hint, code="recovery.log_broken")
 
     def _widened(self, seam: Seam | None) -> Seam | None:
         """Extend a short seam backwards. Two servers can end a base backup with the very same record."""
