@@ -52,16 +52,17 @@ Subsystem sftp internal-sftp
 
 @contextmanager
 def sshd(
-    folder: Path, port: int, shells: Mapping[str, str] | None = None
+    folder: Path, port: int, shells: Mapping[str, str] | None = None, settings: str = ""
 ) -> Iterator[subprocess.Popen[bytes]]:
     """Run sshd with its files in `folder`, and yield its process.
 
     The server accepts the private key `key` and rejects `other`. `known` is a known_hosts file for clients.
-    `shells` maps further names of root, which only this server knows, to their login shells.
+    `shells` maps further names of root, which only this server knows, to their login shells. `settings` are
+    further lines for the server's configuration.
     """
     for key in ("host", "key", "other"):
         subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", str(folder / key)], check=True)
-    (folder / "server").write_text(SERVER.format(folder=folder, port=port))
+    (folder / "server").write_text(SERVER.format(folder=folder, port=port) + f"{settings}\n")
     (folder / "known").write_text(f"[127.0.0.1]:{port} {(folder / 'host.pub').read_text()}")
     argv = [SSHD, "-D", "-e", "-f", str(folder / "server")]
     if os.getuid() == 0:  # as root, sshd needs the account and directory that its package creates
@@ -104,12 +105,16 @@ class Logins:
     def prefix(self, account: str) -> tuple[str, ...]:
         return ("ssh", "-F", str(self.home / "client"), f"{account}@box")
 
+    def count(self, words: str = "Accepted publickey") -> int:
+        """How often the server has logged these words: by default, the number of logins so far."""
+        return (self.home / "log").read_text().count(words)
+
 
 @contextmanager
-def logins(folder: Path) -> Iterator[Logins]:
+def logins(folder: Path, settings: str = "") -> Iterator[Logins]:
     """Run an sshd whose accounts are named after their login shells."""
     port = free_port()
     (folder / "client").write_text(_CLIENT.format(folder=folder, port=port))
     shells = {name: str(shutil.which(name)) for name in LOGIN_SHELLS} | {"nologin": "/usr/sbin/nologin"}
-    with sshd(folder, port, shells):
+    with sshd(folder, port, shells, settings):
         yield Logins(folder)

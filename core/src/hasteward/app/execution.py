@@ -26,7 +26,7 @@ from hasteward.app.output.results import Envelope, PlanData
 from hasteward.app.own_paths import own_paths
 from hasteward.app.prefix_secrets import HidingHost
 from hasteward.app.recorder import Recorder
-from hasteward.app.world import Lazy, World, is_out_of_reach, storage
+from hasteward.app.world import Lazy, World, is_created, is_out_of_reach, storage
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import (
@@ -47,7 +47,7 @@ from hasteward.domain.text import others_may_read
 from hasteward.pipelines.common.observers import Observers
 from hasteward.plugins import Engine, Observer, Plugins, built_in
 from hasteward.ports.context import Depth, EngineContext, Run, Shells
-from hasteward.ports.host import Host
+from hasteward.ports.host import Host, HostWithLogins
 from hasteward.ports.interruption import signal_name
 from hasteward.ports.kubernetes import Kubernetes
 from hasteward.ports.optional import provides
@@ -175,6 +175,7 @@ class Execution:
         self._repositories: list[Repository] = []
         self._opened: list[RepositoryRequest] = []
         self._shells: Shells | None = next(iter(built_in().collect("shells")), None)
+        self._host = Lazy(world.host)
         self._workers: dict[tuple[str, ...], Worker] = {}
         self.recorder = recorder(self) if recorder else Recorder(command, self.run.id, now=self.clock.now)
 
@@ -363,7 +364,7 @@ class Execution:
 
     def host(self) -> Host:
         """Return the port that runs commands behind a prefix, and hides the prefix's passwords."""
-        return HidingHost(cast("Host", Lazy(self.world.host)), self.recorder.hide)
+        return HidingHost(cast("Host", self._host), self.recorder.hide)
 
     # -- confirmation --------------------------------------------------------------------------------------
 
@@ -565,7 +566,7 @@ class Execution:
         )
 
     def release(self) -> None:
-        """Close the repositories that were used so far, their workers, and the resident shells."""
+        """Close the repositories that were used so far, their workers, the resident shells and the logins."""
         for repository in self._repositories:
             repository.close()
         self._repositories.clear()
@@ -578,6 +579,8 @@ class Execution:
     def _close_shells(self) -> None:
         if self._shells is not None:
             self._shells.close()
+        if is_created(self._host) and provides(self._host, HostWithLogins):
+            self._host.log_out()
 
     def envelope(self, finished: Finished) -> Envelope:
         """Build the JSON envelope of the finished run, with the warnings so far."""

@@ -42,6 +42,11 @@ class Lazy:
         return getattr(self.__object, name)
 
 
+def is_created(lazy: Lazy) -> bool:
+    """Return whether `lazy` has been used. It is no method, which would hide one of the object."""
+    return "_Lazy__object" in vars(lazy)
+
+
 def _clients() -> KubernetesClients:
     return cast(
         "KubernetesClients", built_in().ask("kubernetes", "kubernetes_clients", "access to Kubernetes")

@@ -88,6 +88,13 @@ class HostWithShells(Protocol):
         """Present on such a host."""
 
 
+class HostWithLogins(Protocol):
+    """A `Host` that stays logged in between its commands. Optional."""
+
+    def log_out(self) -> None:
+        """End each login as soon as no command uses it. A later command logs in again."""
+
+
 class NoHost:
     """The default: the run has no host, and every method raises."""
 

@@ -17,6 +17,7 @@ from hasteward.domain.hosts.quoting import as_lines
 from hasteward.domain.lock_holder import describe_holder
 from hasteward.ports.host import HostRef
 from hasteward_via.login import gated_argv, pass_gate
+from hasteward_via.shared_logins import Master, SharedLogins
 from hasteward_via.stream import ProcessStream
 
 __all__ = ["child_environment", "command_line"]
@@ -62,6 +63,7 @@ class HostProcesses:
         self.locks = locks
         #: the prefixes that were seen to work, and to neither read nor print
         self._quiet_logins: set[tuple[str, ...]] = set()
+        self._logins = SharedLogins(self._environment)
 
     @contextlib.contextmanager
     def run(self, host: HostRef, argv: Sequence[str], *, stall_seconds: float) -> Iterator[ProcessStream]:
@@ -84,13 +86,22 @@ class HostProcesses:
         elif is_script and has_ssh(host.prefix):
             argv = as_lines(argv)
         command = command_line(host.prefix, argv)
-        with contextlib.closing(self._start(command, stall_seconds)) as stream:
+        with (
+            self._logins.master(host, stall_seconds) as master,
+            contextlib.closing(self._start(command, stall_seconds, master)) as stream,
+        ):
             if is_gated and pass_gate(stream, host):
                 self._quiet_logins.add(host.prefix)
             yield stream
 
-    def _start(self, command: Sequence[str], stall_seconds: float) -> ProcessStream:
+    def log_out(self) -> None:
+        """End each shared login as soon as no command uses it. A later command logs in again."""
+        self._logins.close()
+
+    def _start(self, command: Sequence[str], stall_seconds: float, master: Master | None) -> ProcessStream:
         """Start a process in a session of its own, because its wrapper may kill the whole process group."""
+        if master:
+            command = [command[0], "-S", str(master.socket), *command[1:]]
         stdin_reader, stdin_writer = os.pipe()
         stdout_reader, stdout_writer = os.pipe()
         # open to all: the process may run as another user, and open them by name (/dev/stdin, /dev/stdout)
@@ -117,7 +128,7 @@ class HostProcesses:
         finally:
             os.close(stdin_reader)
             os.close(stdout_writer)
-        return ProcessStream(child, stdin_writer, stdout_reader, stall_seconds=stall_seconds)
+        return ProcessStream(child, stdin_writer, stdout_reader, stall_seconds=stall_seconds, master=master)
 
     @contextlib.contextmanager
     def lock(self, host: HostRef) -> Iterator[None]:

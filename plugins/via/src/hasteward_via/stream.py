@@ -5,13 +5,18 @@ from __future__ import annotations
 import contextlib
 import fcntl
 import os
+import re
 import select
 import signal
 import subprocess
 import threading
 import time
+from typing import TYPE_CHECKING
 
 from hasteward.ports.kubernetes import Channel, ExitStatus, Output, StreamBroken, StreamStalled
+
+if TYPE_CHECKING:
+    from hasteward_via.shared_logins import Master
 
 _CHUNK = 256 * 1024
 _PIPE_BYTES = 1024 * 1024
@@ -25,6 +30,10 @@ _SIGNAL_EXIT_BASE = 128
 _KILL_AFTER_SECONDS = 7.0
 #: Most processes end at once. runuser sleeps for two seconds after its command has ended.
 _CLOSE_WAIT_SECONDS = 0.25
+#: the exit status of ssh for a failure of its own
+_SSH_FAILED = 255
+#: what ssh says when it cannot use the shared login, and so logs in by itself
+_NOT_SHARED = re.compile(rb"^(mux_client_\w+|Control socket connect\(.*\)): .*\r\n", re.MULTILINE)
 
 
 def _enlarge(pipe: int) -> bool:
@@ -42,8 +51,14 @@ def _signal_group(child: subprocess.Popen[bytes], how: signal.Signals) -> None:
         os.killpg(child.pid, how)
 
 
-def _reap(child: subprocess.Popen[bytes]) -> None:
-    """Wait for a terminated child, and kill its process group if it does not end."""
+def reap(child: subprocess.Popen[bytes]) -> None:
+    """Wait a moment for a child that was told to end. A thread waits on, and kills it if it does not."""
+    reaper = threading.Thread(target=_wait_or_kill, args=(child,), name="reaper", daemon=True)
+    reaper.start()
+    reaper.join(_CLOSE_WAIT_SECONDS)
+
+
+def _wait_or_kill(child: subprocess.Popen[bytes]) -> None:
     try:
         child.wait(_KILL_AFTER_SECONDS)
     except subprocess.TimeoutExpired:
@@ -54,14 +69,22 @@ def _reap(child: subprocess.Popen[bytes]) -> None:
 class ProcessStream:
     """Implements `hasteward.ports.kubernetes.ExecStream`. Use it from one thread.
 
-    The descriptors `stdin` and `stdout` are our ends of the child's pipes; the stream closes them.
+    The descriptors `stdin` and `stdout` are our ends of the child's pipes; the stream closes them. `master`
+    holds the login of a child that is an ssh with a shared connection.
     """
 
     def __init__(
-        self, child: subprocess.Popen[bytes], stdin: int, stdout: int, *, stall_seconds: float
+        self,
+        child: subprocess.Popen[bytes],
+        stdin: int,
+        stdout: int,
+        *,
+        stall_seconds: float,
+        master: Master | None = None,
     ) -> None:
         assert child.stderr is not None  # noqa: S101 - started with a pipe
         self._child = child
+        self._master = master
         self._stall_seconds = stall_seconds
         self._stdin: int | None = stdin
         self._stdout: int | None = stdout
@@ -152,9 +175,7 @@ class ProcessStream:
         if self._child.stderr is not None:
             self._child.stderr.close()
         if is_running:
-            reaper = threading.Thread(target=_reap, args=(self._child,), name="reaper", daemon=True)
-            reaper.start()
-            reaper.join(_CLOSE_WAIT_SECONDS)
+            reap(self._child)
 
     # -- before the command has started ---------------------------------------------------------------------
 
@@ -213,6 +234,8 @@ class ProcessStream:
             poll.register(self._stdin, select.POLLOUT)
         ready = poll.poll(max(0.0, deadline - time.monotonic()) * 1000)
         if not ready:
+            if self._master:
+                self._master.is_in_doubt = True
             raise StreamStalled(
                 f"no data was transferred for {self._stall_seconds:g} s",
                 hint="check the server and the network; if they are only slow, raise --stall-timeout",
@@ -230,7 +253,11 @@ class ProcessStream:
         if count == 0:
             del self._open_pipes[descriptor]
             return None
-        return Output(self._open_pipes[descriptor], memoryview(self._buffer)[:count])
+        channel = self._open_pipes[descriptor]
+        data = memoryview(self._buffer)[:count]
+        if self._master and channel is Channel.STDERR:
+            data = memoryview(_NOT_SHARED.sub(b"", data))
+        return Output(channel, data) if data else None
 
     def _buffer_output(self, descriptor: int) -> None:
         """Keep output that arrives during `send` for a later `receive`. Of stderr, only the end is kept."""
@@ -254,4 +281,7 @@ class ProcessStream:
         if code < 0:
             message = f"command was ended by signal {-code}"
             return ExitStatus(success=False, exit_code=_SIGNAL_EXIT_BASE - code, message=message)
-        return ExitStatus(success=False, exit_code=code, message=f"command exited with {code}")
+        message = f"command exited with {code}"
+        if self._master and code == _SSH_FAILED and (reason := self._master.last_words()):
+            message += f": {reason}"
+        return ExitStatus(success=False, exit_code=code, message=message)
