@@ -5,11 +5,14 @@ The logs of two servers are never joined. After a break, a new chain starts from
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from functools import cached_property
 from itertools import pairwise
+from operator import itemgetter
 from typing import NamedTuple
 
 from hasteward.domain.snapshots.branch import BranchPosition
@@ -41,7 +44,7 @@ class StoredBreak(NamedTuple):
     snapshot: Snapshot
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class LogChain:
     """One chain of `cluster`, which is ``ENGINE/NAMESPACE/NAME``.
 
@@ -115,7 +118,7 @@ class LogChain:
             if self.is_of(found.snapshot.identifiers) or made_at(found.snapshot) > made_at(self.last_snapshot)
         ]
 
-    @property
+    @cached_property
     def named_bases(self) -> list[ChainBase]:
         """The backups that the pieces name, newest first. They may have been pruned."""
         # A run with an old listing can name an earlier base again, so the first mention of each decides.
@@ -124,9 +127,24 @@ class LogChain:
             first_offsets.setdefault(piece.base, piece.offset)
         return sorted(first_offsets, key=lambda base: (first_offsets[base], base.time), reverse=True)
 
+    @cached_property
+    def _bases_by_run(self) -> dict[str, ChainBase]:
+        return {base.run: base for base in reversed(self.named_bases)}
+
+    @cached_property
+    def _pieces_by_file(self) -> dict[str, list[tuple[int, LogPiece]]]:
+        """The pieces of each log file, each with the furthest position that the file has so far."""
+        files: dict[str, list[tuple[int, LogPiece]]] = {}
+        for piece, _ in self.pieces:
+            earlier = files.setdefault(piece.range.file, [])
+            earlier.append((max(piece.range.end, earlier[-1][0]) if earlier else piece.range.end, piece))
+        return files
+
     def offset_of(self, position: LogPosition) -> int | None:
         """Return the chain's offset of a position in a log file, or None if no piece has that position."""
-        for piece, _ in self.pieces:
+        pieces = self._pieces_by_file.get(position.file, [])
+        for index in range(bisect_left(pieces, position.offset, key=itemgetter(0)), len(pieces)):
+            _, piece = pieces[index]
             if piece.range.holds(position):
                 return piece.offset + position.offset - piece.range.start
         return None
@@ -137,6 +155,11 @@ class LogChain:
 
     def parts(self) -> list[LogChain]:
         """Split the chain at its holes, and return the parts, newest first."""
+        return list(self._parts_between_holes) or [self]
+
+    @cached_property
+    def _parts_between_holes(self) -> list[LogChain]:
+        """The `parts`; none without a hole, so that the chain is examined only once."""
         parts: list[list[StoredPiece]] = []
         start = 0
         # From the end, because a piece of an overlapping run may begin before a shorter one.
@@ -146,7 +169,7 @@ class LogChain:
                 start = stored.piece.offset
             parts[-1].append(stored)
             start = min(start, stored.piece.offset)
-        return [replace(self, pieces=tuple(reversed(pieces))) for pieces in parts]
+        return [replace(self, pieces=tuple(reversed(pieces))) for pieces in parts if len(parts) > 1]
 
     def tails(self) -> Iterator[tuple[LogChain, datetime]]:
         """Yield the chain up to each end that a failover has left behind, and when it went on."""
@@ -170,9 +193,7 @@ class LogChain:
 
     def base_of(self, backup: Snapshot) -> ChainBase | None:
         """Return the base that stands for this backup, or None if no piece names it."""
-        if not _is_backup(backup):
-            return None
-        return next((base for base in self.named_bases if base.run == backup.tags.run), None)
+        return self._bases_by_run.get(backup.tags.run) if _is_backup(backup) else None
 
     def precedes(self, backup: Snapshot) -> bool:
         """Return whether the backup was begun after the chain's end, and so has newer data."""

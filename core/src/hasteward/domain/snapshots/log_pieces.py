@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import NamedTuple
-from urllib.parse import parse_qsl, urlencode
+from urllib.parse import unquote, urlencode
 
 from hasteward.domain.snapshots.branch import BranchPosition
 from hasteward.domain.snapshots.tags import Snapshot, SnapshotType
@@ -245,7 +245,14 @@ class BreakRecord:
 
 
 def _decoded(tag: str) -> dict[str, str]:
-    return dict(parse_qsl(tag, keep_blank_values=True))
+    """Reverse `urlencode`. `parse_qsl` takes four times as long, which counts with years of pieces."""
+    values = {}
+    for pair in filter(None, tag.replace("+", " ").split("&")):
+        name, _, value = pair.partition("=")
+        if "%" in pair:
+            name, value = unquote(name), unquote(value)
+        values[name] = value
+    return values
 
 
 def _time(seconds: str) -> datetime:
