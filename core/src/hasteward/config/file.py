@@ -9,6 +9,7 @@ import stat
 import tomllib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from functools import lru_cache
 from pathlib import Path
 
 from hasteward.adapters.small_file import read_small
@@ -257,7 +258,8 @@ def require_in_file(setting: Setting, path: Path | None) -> None:
         )
 
 
-def line_of(text: str, keys: Sequence[str]) -> int:
+@lru_cache(maxsize=64)  # an invalid job is reported for each of its clusters
+def line_of(text: str, keys: tuple[str, ...]) -> int:
     """Return the line of the TOML `text` at which a key such as ``("clusters", "shop", "via")`` begins.
 
     Neither `tomllib` nor tomlkit keeps the positions of keys. So this parses one statement after the other,

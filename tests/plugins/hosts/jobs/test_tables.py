@@ -48,12 +48,12 @@ nightly.command = "backup"
 )
 @pytest.mark.parametrize("end", ["\n", "\r\n"])
 def test_the_line_of_a_key_is_found_however_it_is_written(keys: list[str], line: int, end: str) -> None:
-    assert line_of(TEXT.replace("\n", end), keys) == line
+    assert line_of(TEXT.replace("\n", end), tuple(keys)) == line
 
 
 def test_there_is_no_line_of_a_key_that_is_not_there() -> None:
     with pytest.raises(KeyError, match=r"clusters\.west"):
-        line_of(TEXT, ["clusters", "west"])
+        line_of(TEXT, ("clusters", "west"))
 
 
 def found(text: str, folder: Path, kind: str) -> dict[str, Table]:
