@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import shutil
 import signal
+import threading
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -110,6 +111,33 @@ def test_a_restic_behind_a_script_is_not_taken_to_have_lost_its_lock(
     remote.launcher = replace(remote.launcher, program=replace(program, path=str(script)))
 
     assert back_up(remote, lambda: None).size == 4
+
+
+def test_the_locks_of_other_machines_are_not_read(
+    open_at: Callable[..., ResticRepository], location: Path
+) -> None:
+    others = [f"/locks/{number:064x}" for number in range(20)]
+    for path in others:
+        (location / path[1:]).touch()  # restic itself passes over an empty lock
+    listed = threading.Event()
+    reads: list[str] = []
+
+    def note(method: str, path: str) -> int:
+        if method == "HEAD" and path in others:  # for the size of a file that was listed
+            listed.set()
+        if method == "GET" and path in others:
+            reads.append(path)
+        return 0
+
+    with serving(location) as store:
+        store.trouble = note
+        remote = open_at(store.location)
+        remote.probe_lock()
+        assert listed.wait(60)
+
+        back_up(remote, lambda: None)
+
+    assert reads == []
 
 
 def test_where_the_index_cannot_be_repaired_backups_wait_for_a_person(

@@ -21,7 +21,7 @@ from hasteward.adapters.location import backend_of
 from hasteward.domain.errors import HastewardError
 from hasteward_restic.lock_loss import clean_up, loss_error, require_sound_index
 from hasteward_restic.locks import LockReader
-from hasteward_restic.process import Launcher, ResticProcess
+from hasteward_restic.process import Launcher, Query, ResticProcess
 
 #: Each look costs a start of restic. This divides the five minutes after which restic renews its lock, and
 #: thereby hides a loss, so that one look comes just before each renewal.
@@ -49,6 +49,22 @@ class LockGuard:
         #: the processes that are known to have taken their lock
         self._holders: set[ResticProcess] = set()
         self._open_blocks = 0
+        #: the listing that `prepare` has started, in a list from which any thread can take it
+        self._early_listing: list[Query] = []
+        self._has_looked = False
+
+    def prepare(self) -> None:
+        """Begin to list the locks that a server has before ours, so that a look need not read those.
+
+        Nothing waits for this listing. If it comes too late or fails, a look only takes longer.
+        """
+        if self._is_remote and not (self._has_looked or self._early_listing):
+            self._early_listing.append(self._locks.start_listing())
+
+    def close(self) -> None:
+        """End a listing that no look has used."""
+        with contextlib.suppress(IndexError):
+            self._early_listing.pop().close()
 
     @contextlib.contextmanager
     def writing(self, launcher: Launcher, *, is_backup: bool = True) -> Iterator[Launcher]:
@@ -59,6 +75,7 @@ class LockGuard:
         """
         if is_backup and not self._open_blocks:
             require_sound_index(self._launcher)
+            self.prepare()
         self._open_blocks += 1
         try:
             yield replace(launcher, on_start=self._watch)
@@ -73,6 +90,7 @@ class LockGuard:
             if not self._open_blocks:
                 self._processes.clear()
                 self._holders.clear()
+                self.close()
 
     def note_locked(self, process: ResticProcess) -> None:
         """Note that `process` has taken its lock, so that a missing lock is a lost one from now on."""
@@ -116,9 +134,19 @@ class LockGuard:
             if not process.wait_gone(_EXIT_SECONDS):
                 process.stop_without_lock()
 
+    def _note_earlier_locks(self) -> None:
+        """Give the reader the listing from `prepare`, if that has ended by now."""
+        self._has_looked = True
+        with contextlib.suppress(IndexError, HastewardError):
+            listing = self._early_listing.pop()
+            with contextlib.closing(listing):
+                if listing.has_ended:
+                    self._locks.names(listing)
+
     def _not_listed(self, processes: Sequence[ResticProcess]) -> set[ResticProcess]:
         """Return the running ones of `processes` for which the repository has no lock."""
         wanted = {process.pid: process for process in processes if not process.gone}
+        self._note_earlier_locks()
         names = self._locks.names()
         self._locks.load(names[: len(wanted)])  # usually these are all the locks
         for name in names:

@@ -57,11 +57,25 @@ class LockReader:
         # A lock may be released while it is read, which is not worth a warning.
         self._launcher = replace(launcher, retries=Retries())
         self._known: dict[str, Lock] = {}
+        #: when each name was first listed
+        self._appeared: dict[str, float] = {}
 
-    def names(self) -> list[str]:
-        """Return the names of the lock files; first those that have been read."""
-        listing = self._launcher.run(["list", "locks", "--no-lock"], doing="listing the locks")
-        return sorted(listing.decode().split(), key=lambda name: name not in self._known)
+    def start_listing(self) -> Query:
+        """Begin to list the locks in the background, for `names`."""
+        return Query(self._launcher, ["list", "locks", "--no-lock"], doing="listing the locks")
+
+    def names(self, started: Query | None = None) -> list[str]:
+        """Return the names of the lock files: first those that have been read, then the newest.
+
+        Reading a lock costs a start of restic. In this order, a search for a lock that was taken since the
+        last listing ends before it comes to the older locks of other machines.
+        """
+        with contextlib.closing(started or self.start_listing()) as query:
+            names = query.answer().decode().split()
+        now = time.monotonic()
+        for name in names:
+            self._appeared.setdefault(name, now)
+        return sorted(names, key=lambda name: (name not in self._known, -self._appeared[name]))
 
     def read(self, name: str) -> Lock | None:
         """Return a lock, or None if its file is gone, empty or damaged."""
@@ -99,14 +113,19 @@ def are_dead(locks: Sequence[Lock], holders: Sequence[Holder], now: float) -> bo
     return True
 
 
-def remove_stale(launcher: Launcher) -> bool:
+def _for_locks(launcher: Launcher) -> Launcher:
+    """Return the launcher without the options that are meant for another command."""
+    return replace(launcher, passwords={}, listen=None, on_start=None)
+
+
+def remove_stale(launcher: Launcher, reader: LockReader | None = None) -> bool:
     """Remove the repository's locks if all of their holders are known to be dead. Return whether it did.
 
     Restic cannot remove a single lock. Nor would that help, since a prune waits for the live locks anyway.
+    A `reader` from an earlier call need not read the same locks again.
     """
-    # without the options that are meant for another command
-    launcher = replace(launcher, passwords={}, listen=None, on_start=None)
-    reader = LockReader(launcher)
+    launcher = _for_locks(launcher)
+    reader = reader or LockReader(launcher)
     with claimed_holders(launcher.environment) as holders:
         names = reader.names()
         locks = []
@@ -181,6 +200,7 @@ def retry_while_locked[T](
     announcement = ""
     next_report = 0.0
     is_last_attempt = False
+    reader = LockReader(_for_locks(launcher))
     while True:
         try:
             return attempt()
@@ -190,7 +210,7 @@ def retry_while_locked[T](
             obstacle = error.message
         seconds_left = deadline - time.monotonic()
         # each time, because a dead lock stays for as long as there is a live one
-        if not remove_stale(launcher) and seconds_left > 0:
+        if not remove_stale(launcher, reader) and seconds_left > 0:
             announcement = announcement or f"waiting for up to {seconds_left:.0f} s: {obstacle}"
             if time.monotonic() >= next_report:
                 launcher.retries.on_lock_wait(announcement)

@@ -431,6 +431,11 @@ class Query:
         self._password = launcher.password.reveal()
         self._process = launcher.start(arguments)
 
+    @property
+    def has_ended(self) -> bool:
+        """Whether restic has exited."""
+        return self._process.gone
+
     def answer(self) -> bytes:
         """Wait for the command and return its output. Raise a domain error if it fails or stalls.
 

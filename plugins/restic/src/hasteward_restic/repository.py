@@ -178,6 +178,7 @@ class ResticRepository:
 
     def close(self) -> None:
         """End the prefetched queries that were not used."""
+        self._guard.close()
         while self._pending:
             _, query = self._pending.popitem()
             query.close()
@@ -441,6 +442,7 @@ class ResticRepository:
         """
         self._is_probe_due = self.disk is None or self.disk.is_locked()
         self._must_wait = is_repair_due(self.launcher)
+        self._guard.prepare()
 
     def must_wait(self) -> bool:
         """Return whether a backup should begin with `lock`."""
