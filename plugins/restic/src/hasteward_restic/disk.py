@@ -140,6 +140,10 @@ class Disk:
         self._remove_while_unlocked(files, Path.unlink)
         return [file.name for file in files if os.path.lexists(file)]
 
+    def has_snapshots(self, ids: Iterable[str]) -> bool:
+        """Return whether the files of all these snapshots exist."""
+        return all(_size_or_zero(self.path / "snapshots" / name) for name in ids)
+
     def is_locked(self) -> bool:
         """Return whether any restic holds a lock, or has left its lock behind."""
         return any(_PARTIAL not in lock.name and _size_or_zero(lock) for lock in self._glob("locks/*"))

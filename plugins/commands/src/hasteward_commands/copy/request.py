@@ -25,7 +25,7 @@ from hasteward.ports.repository import LockPurpose, Repository
 from hasteward.ports.request import RepositoryRequest
 from hasteward_commands.copy.log_rules import missing_logs
 from hasteward_commands.copy.rules import MissingBackup, copy_key, missing_backups, not_arrived
-from hasteward_restic.parts import launcher_of
+from hasteward_restic.parts import launcher_of, local_disk
 from hasteward_restic.space_check import after_writing
 
 
@@ -139,7 +139,8 @@ class CopyRequest:
         plan = _plan(info.location, targets)
         if plan is not None and run.approve(plan):
             with shared_lock(source, LockPurpose.READ):
-                self._leave_out_pruned_backups(targets, info.id, source.snapshots())
+                if not _is_known_intact(source, snapshots):
+                    self._leave_out_pruned_backups(targets, info.id, source.snapshots())
                 _copy_to_all(run, source, targets)
             _raise_if_all_failed(targets)
         return CopyData(
@@ -209,6 +210,12 @@ class CopyRequest:
         else:
             init = command_for(target.location, target.words, "init", "--from", source.words[1])
         return with_commands(hint, lambda command: init if suggestions_in(command, "init") else command)
+
+
+def _is_known_intact(source: Repository, listed: Sequence[Snapshot]) -> bool:
+    """Return whether a local repository still has all `listed` snapshots, which saves a start of restic."""
+    disk = local_disk(source)
+    return disk is not None and disk.has_snapshots(snapshot.id for snapshot in listed)
 
 
 def _raise_if_all_failed(targets: Sequence[_CopyTarget]) -> None:
