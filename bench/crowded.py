@@ -10,12 +10,14 @@ import tempfile
 from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from random import Random
 
 from distant_bucket import CREDENTIALS, bucket
 from measure import hasteward
 from page import Row, show, table
 from postgresql_server import Server, started
 from repositories import Sealed, create
+from shapes import POSTGRESQL, application
 
 from hasteward import __version__
 from hasteward.domain.snapshots.listing import PROOF, SnapshotTags, manifest_path
@@ -72,7 +74,7 @@ def rows(server: Server, folder: Path) -> Iterator[Row]:
 
 def main() -> None:
     with started("host") as server:
-        server.fill("1 MB", 1)
+        server.fill(application(Random(1), POSTGRESQL, 1))  # noqa: S311 (only a shape)
         folder = server.stored.folder / "repository"
         key = create(folder)
         show(["Empty:", *table(HEADS, rows(server, folder))])

@@ -1,4 +1,4 @@
-"""A real SSH server on loopback, behind a relay that delays every packet."""
+"""Servers on loopback, such as a real SSH server, behind a relay that delays every packet."""
 
 from __future__ import annotations
 
@@ -18,6 +18,7 @@ sys.path.append(str(Path(__file__).parents[1] / "tests" / "support"))
 
 from ssh_server import sshd
 
+ROUND_TRIP_SECONDS = 0.03
 CLIENT = """
 Host distant
   HostName 127.0.0.1
@@ -77,15 +78,21 @@ def _pass_on(source: socket.socket, target: socket.socket, delay: float) -> None
 
 
 @contextmanager
-def distant_host(folder: Path, round_trip: float) -> Iterator[str]:
+def distant_port(port: int) -> Iterator[int]:
+    """Yield a port that leads to this one."""
+    with Relay(port, ROUND_TRIP_SECONDS) as relay:
+        threading.Thread(target=relay.serve_forever, daemon=True).start()
+        try:
+            yield relay.server_address[1]
+        finally:
+            relay.shutdown()
+
+
+@contextmanager
+def distant_host(folder: Path) -> Iterator[str]:
     """Yield the ssh command that leads to this machine. It shares no connections, as by default."""
     folder.mkdir()
     server_port = free_port()
-    with sshd(folder, server_port), Relay(server_port, round_trip) as relay:
-        port = relay.server_address[1]
+    with sshd(folder, server_port), distant_port(server_port) as port:
         (folder / "client").write_text(CLIENT.format(folder=folder, port=port, server_port=server_port))
-        threading.Thread(target=relay.serve_forever, daemon=True).start()
-        try:
-            yield f"ssh -F {folder}/client distant"
-        finally:
-            relay.shutdown()
+        yield f"ssh -F {folder}/client distant"

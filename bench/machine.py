@@ -16,7 +16,7 @@ from pathlib import Path
 
 #: Quiet means that less than this share of one core is in use. An idle lab needs a part of that.
 QUIET_CORES = 0.3
-SAMPLE_SECONDS = 0.5
+SAMPLE_SECONDS = 0.2
 PATIENCE_SECONDS = 120
 #: from linux/netlink.h, connector.h and cn_proc.h
 NETLINK_CONNECTOR, NLMSG_DONE, CN_IDX_PROC, CN_VAL_PROC, PROC_CN_MCAST_LISTEN, PROC_EVENT_FORK = (

@@ -28,8 +28,8 @@ finally:
         json.dump({"cpu": used.ru_utime + used.ru_stime, "kib": peak, "child_kib": child}, note)
 sys.exit(status)
 """
-#: triage's exit status while replicas still replay what was restored
-DEGRADED = 20
+#: the exit status of triage while replicas still replay, and of `get status` without a timer
+NEEDS_ATTENTION = 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,18 +63,18 @@ def pipe(line: str, **environment: str) -> Taken:
     return run(["bash", "-c", f"set -o pipefail; {line}"], **environment)
 
 
-def hasteward(*argv: str, python: str = sys.executable, **environment: str) -> Taken:
-    """Run a command of the hasteward that is installed for `python`."""
+def hasteward(*argv: str, **environment: str) -> Taken:
+    """Run a command of ours. A failure ends the measurement."""
     with tempfile.NamedTemporaryFile("r", suffix=".json") as note:
         with metered() as usage:
             done = subprocess.run(
-                [python, "-c", NOTED, *argv, "--output", "json"],
+                [sys.executable, "-c", NOTED, *argv, "--output", "json"],
                 check=False,
                 env=os.environ | environment | {"BENCH_NOTE": note.name},
                 capture_output=True,
                 text=True,
             )
-        if done.returncode and (argv[0], done.returncode) != ("triage", DEGRADED):
+        if done.returncode not in {0, NEEDS_ATTENTION}:
             sys.exit(f"hasteward {' '.join(argv)}: exit status {done.returncode}\n{done.stderr}")
         noted = json.load(note)
     return Taken(

@@ -1,78 +1,68 @@
-"""Print tables, and put them on the performance page."""
+"""Print tables, and put the benchmark's on the performance page."""
 
 from __future__ import annotations
 
-import argparse
-import shlex
-import sys
-from collections.abc import Iterable, Iterator, Sequence
-from datetime import UTC, datetime
+import math
+from collections.abc import Collection, Iterable, Iterator
 from itertools import chain
 from pathlib import Path
 
-import machine
+from trial import Comparison
 
 PAGE = Path(__file__).parents[1] / "docs" / "reference" / "performance.md"
-#: Fewer runs are good enough for tuning, but not for the page.
-PAGE_ROUNDS = 3
+BEGIN, END = "<!-- bench/run.py -->\n", "<!-- end -->\n"
+#: In a cell with two figures, the other tool's comes first.
+HEADS = ("suite", "work", "against", "seconds", "speed", "after start", "CPU seconds", "processes", "MiB")
 Row = tuple[str, ...]
+
+
+def line(cells: Row) -> str:
+    return f"| {' | '.join(cells)} |"
 
 
 def table(heads: Row, rows: Iterable[Row]) -> Iterator[str]:
     """Yield the lines of a table in Markdown, each as soon as it is known."""
-    for cells in chain((heads, ("---",) * len(heads)), rows):
-        yield f"| {' | '.join(cells)} |"
+    return map(line, chain((heads, ("---",) * len(heads)), rows))
 
 
-def parser_for(
-    description: str | None, *, megabytes: int | None = None, has_table: bool = True
-) -> argparse.ArgumentParser:
-    """A parser with the options of every script that compares runs. `has_table` means on the page."""
-    parser = argparse.ArgumentParser(
-        description=description, formatter_class=argparse.RawDescriptionHelpFormatter
+def show(lines: Iterable[str]) -> None:
+    """Print the lines as they come."""
+    for text in lines:
+        print(text, flush=True)
+
+
+def row(suite: str, compared: Comparison) -> Row:
+    theirs, ours, after_start = compared.theirs, compared.ours, compared.speed_after_start
+    return (
+        suite,
+        compared.work,
+        compared.peer,
+        f"{theirs.wall:.1f} / {ours.wall:.1f}",
+        f"{compared.speed:.2f}",
+        "" if after_start is None else f"{after_start:.2f}",
+        f"{theirs.cpu:.1f} / {ours.cpu:.1f}" if ours.cpu else "",
+        f"{theirs.processes:,.0f} / {ours.processes:,.0f}" if ours.processes else "",
+        f"{ours.mib:.0f}" if ours.mib else "",
     )
-    if megabytes:
-        parser.add_argument("--megabytes", type=int, default=megabytes, help="size of the data (%(default)s)")
-    parser.add_argument("--rounds", type=int, default=PAGE_ROUNDS, help="runs of each tool (%(default)s)")
-    parser.add_argument("--busy", action="store_true", help="do not wait until the machine is quiet")
-    parser.set_defaults(write=False)
-    if has_table:
-        parser.add_argument("--write", action="store_true", help=f"update this script's table in {PAGE.name}")
-    return parser
 
 
-def parsed(parser: argparse.ArgumentParser) -> argparse.Namespace:
-    """Parse the command line. Figures that cannot be trusted are not written to the page."""
-    options = parser.parse_args()
-    if options.write and (options.busy or options.rounds < PAGE_ROUNDS):
-        parser.error(f"--write needs a quiet machine and at least {PAGE_ROUNDS} rounds")
-    return options
+def worst_first(rows: Iterable[Row]) -> list[Row]:
+    """Runs that end within the time for a start come last."""
+
+    def rank(cells: Row) -> tuple[float, float]:
+        named = dict(zip(HEADS, cells, strict=True))
+        return float(named["after start"] or math.inf), float(named["speed"])
+
+    return sorted(rows, key=rank)
 
 
-def show(lines: Iterable[str]) -> list[str]:
-    """Print the lines as they come, and return them."""
-    shown = []
-    for line in lines:
-        print(line, flush=True)
-        shown.append(line)
-    return shown
-
-
-def report(lines: Iterable[str], options: argparse.Namespace, *, part: str = "") -> None:
-    """Print the lines. With ``--write``, they replace the script's table, or the one marked with `part`."""
-    shown = show(lines)
-    if options.write:
-        script = f"bench/{Path(sys.argv[0]).name}"
-        arguments = [argument for argument in sys.argv[1:] if argument != "--write"]
-        command = shlex.join(["python", script, *arguments])
-        origin = f"`{command}`: {datetime.now(UTC).date()}, {machine.description()}."
-        _replace(f"{script} {part}".strip(), [*shown, "", origin])
-
-
-def _replace(mark: str, lines: Sequence[str]) -> None:
-    begin, end = f"<!-- {mark} -->\n", "<!-- end -->\n"
-    head, found, rest = PAGE.read_text(encoding="utf-8").partition(begin)
-    if not found:
-        sys.exit(f"{PAGE} has no table with the mark {begin}")
-    _, tail = rest.split(end, 1)
-    PAGE.write_text(head + begin + "\n".join(lines) + "\n" + end + tail, encoding="utf-8")
+def write(rows: Iterable[Row], suites: Collection[str], origin: str) -> None:
+    """Replace the rows of these suites on the page. Those without a figure after the start stay off it."""
+    head, rest = PAGE.read_text(encoding="utf-8").split(BEGIN)
+    old_table, tail = rest.split(END)
+    old_lines = [text for text in old_table.splitlines() if text.startswith("|")][2:]
+    old_rows = (tuple(cell.strip() for cell in text.split("|")[1:-1]) for text in old_lines)
+    kept = [cells for cells in old_rows if cells[0] not in suites]
+    measured = [cells for cells in rows if cells[HEADS.index("after start")]]
+    lines = [*table(HEADS, worst_first(kept + measured)), "", origin]
+    PAGE.write_text(head + BEGIN + "\n".join(lines) + "\n" + END + tail, encoding="utf-8")

@@ -1,4 +1,4 @@
-"""PostgreSQL servers with data: on this host, behind ssh, or in the lab. The settings are the defaults."""
+"""PostgreSQL servers with data: on this host, far away, or in the lab. The settings are the defaults."""
 
 from __future__ import annotations
 
@@ -8,52 +8,17 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
-from distant_host import distant_host
+from distant_host import distant_host, distant_port
 from measure import run
 from repositories import Repositories, repositories
 
 from hasteward_lab.lab import Lab
+from hasteward_lab.ports import free_port
 from hasteward_lab.programs import postgres_bin
 
 WHERE = ("-e", "standalone", "-n", "bench", "-c", "pg", "--db-type", "postgres")
-ROUND_TRIP_SECONDS = 0.03
-DATABASE_COUNTS = {"10 databases": 10, "50 databases": 50}
-SHOP = """
-CREATE TABLE customers AS SELECT n AS id, md5(n::text) AS name, md5((-n)::text) || '@example.org' AS mail
-  FROM generate_series(1, {rows} / 10) n;
-CREATE TABLE products AS SELECT n AS id, md5(n::text) AS name, repeat(md5((n % 997)::text), 4) AS about
-  FROM generate_series(1, {rows} / 20) n;
-CREATE TABLE invoices AS SELECT n AS id, 1 + n % ({rows} / 10) AS customer, n * 0.37 AS total
-  FROM generate_series(1, {rows} / 5) n;
-CREATE TABLE orders AS SELECT n::bigint AS id, 1 + (n * 7919::bigint % ({rows} / 10))::int AS customer,
-  1 + (n * 104729::bigint % ({rows} / 20))::int AS product,
-  timestamptz '2026-01-01' + n * interval '7 s' AS at,
-  n % 1000 * 0.99 AS price, md5(n::text) AS code, repeat(md5((n % 997)::text), 3) AS note
-  FROM generate_series(1, {rows}) n;
-ALTER TABLE customers ADD PRIMARY KEY (id), ADD UNIQUE (mail);
-ALTER TABLE products ADD PRIMARY KEY (id);
-ALTER TABLE invoices ADD PRIMARY KEY (id), ADD FOREIGN KEY (customer) REFERENCES customers;
-ALTER TABLE orders ADD PRIMARY KEY (id), ADD FOREIGN KEY (customer) REFERENCES customers,
-  ADD FOREIGN KEY (product) REFERENCES products;
-CREATE INDEX ON orders (customer);
-CREATE INDEX ON orders (product);
-CREATE INDEX ON orders (at);
-CREATE INDEX ON orders (code);
-"""
-#: in the dump, with its share of the other tables
-ORDER_BYTES = 200
-#: about 1 MB on disk
-SMALL_SHOP_ORDERS = 2857
-TABLES = """
-SELECT format('CREATE TABLE t%s (id int PRIMARY KEY, name text)', t), format('CREATE INDEX ON t%s (name)', t),
-  format('INSERT INTO t%s SELECT n, md5(n::text) FROM generate_series(1, 100) n', t)
-FROM generate_series(1, 2000) t \\gexec
-"""
-#: a row of some 420 bytes that compresses to a half, as business data does
-ONE_TABLE = """CREATE TABLE big AS
-SELECT i, md5(i::text) a, md5((-i)::text) || repeat(md5((i % 997)::text), 10) b
-FROM generate_series(1, {rows}) i"""
-ROW_BYTES = 420
+#: pg_dump locks every table, and the default has room for a few thousand.
+MANY_LOCKS = "-c max_locks_per_transaction=2048"
 #: the rows and indexes of each table
 CONTENT = """
 SELECT relname, query_to_xml(format('SELECT count(*) FROM %I', relname), false, true, ''),
@@ -85,19 +50,17 @@ class Server:
         environment = os.environ | self.variables
         return subprocess.check_output(["sh", "-c", line], input=sql, text=True, env=environment)
 
-    def fill(self, shape: str, megabytes: int) -> str:
-        """Create the databases, and return their name in a table. `megabytes` is the size of a large dump."""
+    def fill(self, statements: str, databases: int = 1) -> None:
+        """Create so many databases, each with what the statements create."""
         self.drop()
-        self.databases = [f"shop{number}" for number in range(DATABASE_COUNTS.get(shape, 1))]
-        sql = {
-            "large": SHOP.format(rows=megabytes * 1_000_000 // ORDER_BYTES),
-            "one table": ONE_TABLE.format(rows=megabytes * 1_000_000 // ROW_BYTES),
-            "2,000 tables": TABLES,
-        }.get(shape, SHOP.format(rows=SMALL_SHOP_ORDERS))
+        self.databases = [f"shop{number}" for number in range(databases)]
         self.psql("CREATE DATABASE shop0")
-        self.psql(f"{sql};\nVACUUM (FREEZE, ANALYZE);", "shop0")
+        self.psql(f"{statements}VACUUM (FREEZE, ANALYZE);", "shop0")
         self.psql("".join(f"CREATE DATABASE {name} TEMPLATE shop0;" for name in self.databases[1:]))
-        return f"{megabytes} MB" if shape in {"large", "one table"} else shape
+
+    def ask(self, sql: str) -> str:
+        """Run statements in the first database."""
+        return self.psql(sql, self.databases[0])
 
     def content(self) -> str:
         """A summary of the last database, which a restore must bring back."""
@@ -114,6 +77,16 @@ class Server:
         if self.lab:
             ask = "SELECT bool_and(replay_lsn >= pg_current_wal_flush_lsn()) FROM pg_stat_replication"
             self.lab.wait(lambda: self.psql(ask) == "t\n", timeout=300)
+
+    @property
+    def dump(self) -> str:
+        """The shell command that prints a dump of the databases."""
+        return f"{self.client}pg_dumpall -U postgres </dev/null"
+
+    @property
+    def load(self) -> str:
+        """The shell command that loads such a dump."""
+        return f"{self.client}psql -Xq -U postgres -d postgres"
 
     def restore_arguments(self, *more: str) -> tuple[str, ...]:
         """Our arguments that restore the databases."""
@@ -141,19 +114,35 @@ def server(programs: str, settings: str = "") -> Iterator[str]:
 
 
 @contextmanager
-def started(place: str, megabytes: int = 0) -> Iterator[Server]:
-    """Start a server on this "host", one behind "ssh", or a cluster of three in the "lab"."""
+def started(place: str, megabytes: int = 0, settings: str = "") -> Iterator[Server]:
+    """Start three members in the "lab", or a server: on this "host", behind "ssh" or on the "network"."""
     with repositories() as stored:
         if place == "lab":
-            with Lab.up(volume_size=f"{max(3072, megabytes * 8)}Mi") as lab:
+            with Lab.up(volume_size=f"{max(3072, megabytes * 10)}Mi") as lab:
                 client = f"kubectl exec -i -n {lab.namespace} {lab.primary} -c postgres -- "
                 yield Server(client, ("-e", "cnpg", "-n", lab.namespace, "-c", lab.cluster), stored, lab)
             return
-        programs = postgres_bin(None)
-        with server(programs) as socket:
-            local = f"env PGHOST={socket} PATH={programs}:/usr/bin:/bin "
+        programs, port = postgres_bin(None), free_port()
+        listening = f"-c listen_addresses=127.0.0.1 -p {port}" if place == "network" else ""
+        with server(programs, f"{settings} {listening}") as socket:
+            clients = f"env PATH={programs}:/usr/bin:/bin "
+            local = f"{clients}PGHOST={socket} "
             if place == "host":
                 yield Server(local, (*WHERE, "--via", local), stored)
-                return
-            with distant_host(stored.folder / "ssh", ROUND_TRIP_SECONDS) as ssh:
-                yield Server(f"{ssh} {local}", (*WHERE, "--via", f"{ssh} {local}"), stored, shortcut=local)
+            elif place == "ssh":
+                with distant_host(stored.folder / "ssh") as ssh:
+                    yield Server(
+                        f"{ssh} {local}", (*WHERE, "--via", f"{ssh} {local}"), stored, shortcut=local
+                    )
+            else:
+                with distant_port(port) as far:
+                    where = (
+                        *WHERE,
+                        "--via",
+                        clients,
+                        "--db-host=127.0.0.1",
+                        f"--db-port={far}",
+                        "--db-user=postgres",
+                    )
+                    client = f"{clients}PGHOST=127.0.0.1 PGPORT={far} "
+                    yield Server(client, where, stored, shortcut=f"{local}PGPORT={port} ")

@@ -10,9 +10,9 @@ import shutil
 import subprocess
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import cache
 from pathlib import Path
 
@@ -92,6 +92,7 @@ class Repositories:
     """A folder for the repositories of one comparison."""
 
     folder: Path
+    _beginnings: dict[str, Callable[[], None]] = field(default_factory=dict)
 
     def at(self, name: str) -> dict[str, str]:
         """The environment for the repository `name`, for restic and for us."""
@@ -112,15 +113,26 @@ class Repositories:
         All are copies of one repository, so they have the same key and the same chunker. As for a nightly
         backup, each has been used from this machine before: it has the backup of one small file.
         """
-        beginning = self.folder / f"{name}-beginning"
-        if not beginning.exists():
+        if name in self._beginnings:
+            self._beginnings[name]()
+        else:
             self._begin(name)
-            for folder in self._folders(name):
-                shutil.copytree(folder, beginning / folder.name)
-        self.forget(name)
-        for folder in self._folders(name):
-            shutil.copytree(beginning / folder.name, folder)
+            self._beginnings[name] = self.remembered(name)
         return self.at(name)
+
+    def remembered(self, name: str) -> Callable[[], None]:
+        """Return a function that puts the repository and its caches back as they are now."""
+        memory = Path(tempfile.mkdtemp(dir=self.folder))
+        folders = [folder for folder in self._folders(name) if folder.exists()]
+        for folder in folders:
+            shutil.copytree(folder, memory / folder.name)
+
+        def put_back() -> None:
+            self.forget(name)
+            for folder in folders:
+                shutil.copytree(memory / folder.name, folder)
+
+        return put_back
 
     def forget(self, name: str) -> None:
         """Remove the repository and its caches."""

@@ -2,11 +2,8 @@
 
 from __future__ import annotations
 
-import argparse
 import shutil
-import subprocess
-import sys
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
@@ -14,9 +11,9 @@ from pathlib import Path
 import mariadb_server
 import postgresql_server
 from measure import Taken, hasteward, pipe
-from page import Row, parsed, parser_for, report, table
-from peers import HEADS, OURS, Way, compared
+from trial import OURS, Comparison, Trial, Way
 
+PIPE = "the pipe"
 Server = postgresql_server.Server | mariadb_server.Server
 
 
@@ -38,20 +35,17 @@ def files_of(server: Server) -> Path:
     return server.stored.folder / "files"
 
 
-def _our_tools(server: Server, other_python: str | None) -> Iterator[Tool]:
-    pythons = {OURS: sys.executable}
-    if other_python:
-        code = "import hasteward; print('hasteward', hasteward.__version__)"
-        pythons[subprocess.check_output([other_python, "-c", code], text=True).strip()] = other_python
-    for name, python in pythons.items():
-        back_up = partial(hasteward, "backup", *server.where, python=python)
-        yield Tool(name, back_up, partial(hasteward, *server.restore_arguments(), python=python))
+def the_pipe(server: Server) -> Tool:
+    return shell_tool(
+        PIPE, f"{server.dump} | restic backup -q --stdin", f"restic dump latest /stdin | {server.load}"
+    )
 
 
-def round_trip(
-    server: Server, data: str, peers: Sequence[Tool], options: argparse.Namespace
-) -> Iterator[Row]:
-    """Each tool backs up into a new repository, and restores from there after the databases were dropped."""
+def round_trip(trial: Trial, server: Server, data: str, *peers: Tool) -> Iterator[Comparison]:
+    """Each tool backs up into a repository of its own, and restores after the databases were dropped.
+
+    The pipe is always among the peers. The repositories stay, under the names of the tools.
+    """
     content = server.content()
 
     def environment(repository: str) -> dict[str, str]:
@@ -66,36 +60,28 @@ def round_trip(
         shutil.rmtree(files_of(server), ignore_errors=True)
         server.drop()
 
-    def restore(tool: Tool, repository: str) -> Taken:
-        taken = tool.restore(**environment(repository))
+    def restore(tool: Tool) -> Taken:
+        taken = tool.restore(**environment(tool.name))
         assert server.content() == content, f"{tool.name} has not restored the data"
         return taken
 
+    our_tool = Tool(
+        OURS, partial(hasteward, "backup", *server.where), partial(hasteward, *server.restore_arguments())
+    )
     backups, restores = {}, {}
-    for number, tool in enumerate([*_our_tools(server, options.also), *peers]):
-        repository = f"repository-{number}"
-        back_up = partial(tool.back_up, **environment(repository))
-        backups[tool.name] = Way(back_up, partial(before_backup, repository))
-        restores[tool.name] = Way(partial(restore, tool, repository), before_restore)
-    yield from compared(f"backup, {data}", backups, options)
-    yield from compared(f"restore, {data}", restores, options)
+    for tool in (our_tool, the_pipe(server), *peers):
+        back_up = partial(tool.back_up, **environment(tool.name))
+        backups[tool.name] = Way(back_up, partial(before_backup, tool.name))
+        restores[tool.name] = Way(partial(restore, tool), before_restore)
+    yield from trial.compare(f"backup, {data}", backups)
+    yield from trial.compare(f"restore, {data}", restores)
 
 
-def main(
-    description: str | None,
-    rows: Callable[[str, Sequence[str], argparse.Namespace], Iterator[Row]],
-    shapes_by_place: Mapping[str, Sequence[str]],
-    *,
-    megabytes: int,
-) -> None:
-    """Print a table for each place. `rows` gets the place, the shapes of data, and the options."""
-    parser = parser_for(description, megabytes=megabytes)
-    parser.add_argument("--place", action="append", choices=shapes_by_place, help="only there")
-    all_shapes = ("large", "one table", "10 databases", "50 databases", "2,000 tables", "1 MB")
-    parser.add_argument("--shape", action="append", choices=all_shapes, help="this data instead of the usual")
-    parser.add_argument("--also", metavar="PYTHON", help="also compare with this interpreter's hasteward")
-    options = parsed(parser)
-    for place in options.place or shapes_by_place:
-        print(f"\n{place}:")
-        shapes = options.shape or shapes_by_place[place]
-        report(table(HEADS, rows(place, shapes, options)), options, part=place)
+def ours(server: Server, *argv: str) -> Callable[[], Taken]:
+    """A command of ours, on the repository that `round_trip` has left."""
+    return partial(hasteward, *argv, **server.stored.at(OURS), **server.variables)
+
+
+def by_hand(server: Server, line: str) -> Callable[[], Taken]:
+    """A shell command, on the pipe's repository that `round_trip` has left."""
+    return partial(pipe, line, **server.stored.at(PIPE), **server.variables)

@@ -8,21 +8,20 @@ would wait as long), and the rest, which is ours: starting up, triage, gates, jo
 
 from __future__ import annotations
 
-import argparse
 import json
 import re
 import subprocess
 import sys
 import threading
 import time
-from collections import defaultdict
-from collections.abc import Callable
-from dataclasses import dataclass, field
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from typing import Any
 
 import mariadb_server
-from page import Row, show, table
-from postgresql_server import ONE_TABLE, ROW_BYTES
+from measure import Taken
+from shapes import MARIADB, application
+from trial import Comparison, Trial
 
 from hasteward_cnpg.analyse.grace import SETTLE_SECONDS
 from hasteward_lab.lab import Lab
@@ -30,6 +29,11 @@ from hasteward_lab.mariadb import hand
 from hasteward_lab.scenarios import load
 from hasteward_lab.scenarios.run import reach, start
 
+#: a row of some 420 bytes that compresses to a half, as business data does
+ONE_TABLE = """CREATE TABLE big AS
+SELECT i, md5(i::text) a, md5((-i)::text) || repeat(md5((i % 997)::text), 10) b
+FROM generate_series(1, {rows}) i"""
+ROW_BYTES = 420
 #: at most so much at a time, for some scenarios allow a slot little log
 STEP_MEGABYTES = 8
 #: the steps that move data, and those that wait, by their words; any other step counts as ours
@@ -65,12 +69,10 @@ class Split:
     total: float = 0.0
     data: float = 0.0
     waits: float = 0.0
-    acts: list[tuple[str, float]] = field(default_factory=list)
 
-    @property
-    def ours(self) -> float:
-        """What neither moves data nor waits."""
-        return self.total - self.data - self.waits
+    def compared(self, work: str) -> Comparison:
+        by_hand = Taken(self.data + self.waits, cpu=0, processes=0)
+        return Comparison(work, "its data movement and waits", by_hand, Taken(self.total, cpu=0, processes=0))
 
 
 def repaired(lab: Lab, flags: tuple[str, ...], meanwhile: Callable[[], None]) -> Split:
@@ -94,14 +96,13 @@ def repaired(lab: Lab, flags: tuple[str, ...], meanwhile: Callable[[], None]) ->
         if event.get("phase") == "heal" and event["type"] == "phase":
             since = now
         elif event.get("phase") == "heal" and event["type"] == "step":
-            split.acts.append((event["message"], now - since))
             if DATA.match(event["message"]):
                 split.data += now - since
             elif WAITS.match(event["message"]):
                 split.waits += now - since
     status = process.wait()
     split.total = time.perf_counter() - begun
-    if status or not split.acts:
+    if status or not split.waits:
         sys.exit(f"{' '.join(argv)}: exit status {status}\n{line}{process.stderr.read()}")
     back.join()
     return split
@@ -144,12 +145,13 @@ def measured(way: Way, megabytes: int) -> Split:
         return repaired(lab, ("-e", "cnpg", "-i", "3"), lambda: operator_returns(lab, late=way.late))
 
 
-def of_galera(megabytes: int) -> dict[str, Split]:
+def of_galera(trial: Trial, megabytes: int) -> dict[str, Split]:
     """A member that was cut off catches up, and then gets all data anew."""
     found = load.scenario("galera-partition-one-of-three")
     room = {"volume_size": f"{megabytes * 4 + 1024}Mi", "time_scale": 0.5}
     with start(found.model_copy(update=room), None, keep=False, say=lambda _message: None) as lab:
-        lab.mariadb("db-0", f"CREATE DATABASE app; USE app; {mariadb_server.one_table(megabytes)}")
+        tables = application(trial.random(), MARIADB, megabytes)
+        lab.mariadb("db-0", f"CREATE DATABASE app; USE app; SET foreign_key_checks = 0; {tables}")
         mariadb_server.settle(lab)
         reach(lab, found)
         lab.operator_up()
@@ -166,28 +168,10 @@ def of_galera(megabytes: int) -> dict[str, Split]:
     return {"Galera, IST": by_ist, "Galera, SST": by_sst}
 
 
-def row(way: str, splits: list[Split]) -> Row:
-    """The run whose own share is the median."""
-    middle = sorted(splits, key=lambda split: split.ours)[len(splits) // 2]
-    for text, seconds in middle.acts:
-        print(f"    {seconds:6.2f} s  {text}", file=sys.stderr)
-    return way, *(f"{seconds:.2f} s" for seconds in (middle.total, middle.ours, middle.data, middle.waits))
-
-
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--megabytes", type=int, default=500, help="size of the data (%(default)s)")
-    parser.add_argument("--rounds", type=int, default=1, help="runs of each way (%(default)s)")
-    options = parser.parse_args()
-    splits: dict[str, list[Split]] = defaultdict(list)
-    for _ in range(options.rounds):
-        for way in WAYS:
-            splits[f"PostgreSQL, {way.remedy}"].append(measured(way, options.megabytes))
-        for name, split in of_galera(options.megabytes).items():
-            splits[name].append(split)
-    heads = ("repair by", "until healthy", "hasteward", "data movement", "waits")
-    show(table(heads, (row(name, found) for name, found in splits.items())))
-
-
-if __name__ == "__main__":
-    main()
+def comparisons(trial: Trial) -> Iterator[Comparison]:
+    """Each repair needs a lab of its own, so it is measured once."""
+    megabytes = trial.amount(small=8, usual=50)
+    for way in WAYS:
+        yield measured(way, megabytes).compared(f"PostgreSQL, {way.remedy}, {megabytes} MB")
+    for name, split in of_galera(trial, megabytes).items():
+        yield split.compared(f"{name}, {megabytes} MB")
