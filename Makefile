@@ -80,10 +80,8 @@ docs: setup-docs  ## the manual as a site in dist/manual; fails on a broken link
 	@sphinx-build --quiet --fail-on-warning --fresh-env --conf-dir docs --doctree-dir .make/doctrees . dist/manual
 	@echo "open dist/manual/index.html"
 
-bench: setup  ## measure against the databases' own tools, on a quiet machine (BENCH_ARGS=--write updates the page)
-	@command -v mydumper >/dev/null || { echo 'make bench needs mydumper: apt-get install mydumper' >&2; exit 4; }
-	@for script in peers_postgresql peers_mariadb saved_logs lost_server startup other_commands; do \
-	  python bench/$$script.py $(BENCH_ARGS); done
+bench: setup  ## time every feature against the plain tools, on a quiet machine; takes hours (BENCH_ARGS=--help)
+	@python bench/run.py $(BENCH_ARGS)
 
 fmt: setup-lint  ## put every file into its one form, with the safe fixes
 	@ruff format $(PYTHON)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import subprocess
+import time
 import urllib.request
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -56,13 +57,17 @@ class Console:
 
 
 @contextmanager
-def console(environment: Mapping[str, str]) -> Iterator[Console]:
+def console(environment: Mapping[str, str], cluster: str) -> Iterator[Console]:
+    """Start a console, and wait until it knows the cluster."""
     argv = ["hasteward", "console", "--listen=127.0.0.1:0"]
     with subprocess.Popen(
         argv, env=os.environ | environment, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True
     ) as process:
         try:
             assert process.stdout
-            yield Console(*process.stdout.readline().strip().split("/login#"))
+            served = Console(*process.stdout.readline().strip().split("/login#"))
+            while f'"{cluster}"'.encode() not in served.call("/api/v1/overview"):
+                time.sleep(0.1)
+            yield served
         finally:
             process.terminate()

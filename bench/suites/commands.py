@@ -26,7 +26,7 @@ ONE_TABLE = ("--database=shop0", f"--table=public.{ORDERS}")
 def reading(trial: Trial, server: Server, data: str) -> Iterator[Comparison]:
     """Commands that change nothing."""
     psql, file = f"{server.client}psql -XU postgres", str(server.stored.folder / "export.sql")
-    backups = ours(server, "get", "backups", *WHERE[:6])().data["snapshots"]
+    backups = ours(server, "get", "backups", *WHERE[:6])().data["backups"]
     ids = "$(restic list -q snapshots | head -2)"
     export = ("export", *WHERE, "--force", "-o", file)
     commands = {

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterator
 from functools import partial
 
@@ -35,7 +34,7 @@ def comparisons(trial: Trial) -> Iterator[Comparison]:
         def timer() -> Taken:
             """A new job is due at once."""
             taken = hasteward("run", "--due", "--quiet", **environment)
-            assert hasteward("get", "backups", "-c", "pg", **environment).data["snapshots"]
+            assert hasteward("get", "backups", "-c", "pg", **environment).data["backups"]
             return taken
 
         ways = {
@@ -44,9 +43,7 @@ def comparisons(trial: Trial) -> Iterator[Comparison]:
         }
         yield from trial.compare(f"backup by the timer, {data}", ways)
 
-        with console(environment) as served:
-            while b'"pg"' not in served.call("/api/v1/overview"):
-                time.sleep(0.2)
+        with console(environment, "pg") as served:
             backup = partial(served.carry_out, "backup", "pg")
             yield from trial.against(f"next backup by the console, {data}", backup, PIPE, pipe_backup)
 
