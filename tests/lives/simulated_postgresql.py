@@ -35,6 +35,7 @@ class DataDirectory:
     kept: Tables | None = None
     origins: tuple[str, ...] = ()
     history: WalHistory = _FIRST_TIMELINE
+    history_written: str = ""
     wal: bytes = b""
     oldest: int = 0
     transactions: int = 0
@@ -70,7 +71,12 @@ class SimulatedPostgreSQL:
     def branch(self) -> BranchPosition:
         history = self.directory.history
         return branch_of(
-            self.system, timeline=history.timeline, lsn=self.end, history_file=history.text, is_primary=True
+            self.system,
+            timeline=history.timeline,
+            lsn=self.end,
+            history_file=history.text,
+            is_primary=True,
+            history_written=self.directory.history_written,
         )
 
     def gtids(self) -> dict[str, int]:
@@ -169,7 +175,10 @@ class SimulatedPostgreSQL:
         left = replicated.history
         text = f"{left.text}{left.timeline}\t{format_lsn(len(replicated.wal))}\n"
         self.directory = replace(
-            replicated, history=WalHistory(left.timeline + 1, text, SEGMENT), oldest=oldest
+            replicated,
+            history=WalHistory(left.timeline + 1, text, SEGMENT),
+            history_written=str(self._clock.now().timestamp()),
+            oldest=oldest,
         )
         self._append(Event())
 

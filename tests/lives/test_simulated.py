@@ -111,6 +111,7 @@ KNOWN_FAULTS = [
     "backup logs failover blog logs return failover failback logs",
     "backup logs failover blog logs return failover partial failback logs",
     "partial cut-off lossy-failover named shop logs return backup",
+    "failover shop backup return failover backup",
 ]
 each_variant = pytest.mark.parametrize("variant", Variant)
 

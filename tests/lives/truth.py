@@ -99,7 +99,6 @@ class Truth:
             if saved.is_missed:
                 # Once a restore has brought the commits back, a later loss is judged anew.
                 saved.is_missed = not saved.data.commits <= data.commits
-                saved.is_excused |= saved.is_missed and self._has_reused_timeline(saved, gtids)
                 continue
             if data.lacks(saved.data.commits):
                 saved.is_missed = True
@@ -118,11 +117,10 @@ class Truth:
             return True
         if self.has_timelines and saved.gtids.keys().isdisjoint(gtids):
             # An upgrade gives another system identifier too. Only logs that end there are a sign of a break.
+            # Without them, it is another cluster, whose backups neither push out nor stand for these.
             *_, holder = (other for other in self.saved if saved.data.commits <= other.data.commits)
             logs = (other for other in self.saved if other.kind is Kind.LOGS)
             return all(holder.first_gtids.keys().isdisjoint(other.first_gtids) for other in logs)
-        if self._has_reused_timeline(saved, gtids):
-            return True
         if saved.gtids:
             return False
         if saved.kind is not Kind.LOGS or self._was_backed_up_elsewhere(saved):
@@ -131,13 +129,6 @@ class Truth:
         # A piece has a seam, but a backup does not look at that. It could only notice another identifier.
         has_other_identifier = self.has_identifier and saved.server != self.server
         return by in {Kind.WHOLE_BACKUP, Kind.PARTIAL_BACKUP} and not has_other_identifier
-
-    def _has_reused_timeline(self, saved: Saved, gtids: Mapping[str, int]) -> bool:
-        """A shortcoming: dumps know a timeline only by its number, which two promotions can both take."""
-        is_dump = self.has_timelines and saved.kind is not Kind.LOGS
-        starts = dict(name.split("@") for name in gtids) if is_dump else {}
-        timelines = (name.partition("@") for name in saved.gtids)
-        return any(starts.get(number, start) != start for number, _, start in timelines)
 
     def _was_backed_up_elsewhere(self, logs: Saved) -> bool:
         """Return whether a later server's backup has taken over the commits of these logs."""
@@ -150,8 +141,7 @@ class Truth:
     def note_promotion(self, gtids: Mapping[str, int]) -> None:
         """A doubt is recorded of one server. Its replica inherits the reissued GTIDs, but not that record."""
         for saved in self.saved:
-            is_reached = _has_reached(gtids, saved.gtids) or self._has_reused_timeline(saved, gtids)
-            if saved.is_missed and saved.gtids and is_reached:
+            if saved.is_missed and saved.gtids and _has_reached(gtids, saved.gtids):
                 saved.is_excused = True
 
     def note_copy(self) -> None:

@@ -48,6 +48,14 @@ def test_the_tag_keeps_its_format_and_has_no_comma() -> None:
     assert position.name == "b, line 2, new"
 
 
+def test_the_tag_and_the_name_tell_where_a_line_began() -> None:
+    position = BranchPosition("h", {"c": 9}, starts={"b": "0/1", "c": "0/5"}, promoted="60")
+
+    assert position.tag == "history=h&at:c=9&from:b=0%2F1&from:c=0%2F5&promoted=60"
+    assert BranchPosition.of(position.tag) == position
+    assert position.name == "c from 0/5"
+
+
 @pytest.mark.parametrize("tag", ["", "history=h", "at:a=1", "history=h&at:a=many"])
 def test_an_invalid_tag_is_no_position(tag: str) -> None:
     assert BranchPosition.of(tag) is None

@@ -76,6 +76,16 @@ def test_an_old_primary_without_new_commits_stays_a_rival() -> None:
     assert branches(snapshots) == ["", "line 2", "line 1", "line 2", "line 1"]
 
 
+def test_two_lines_of_one_name_are_branches_that_are_given_up_separately() -> None:
+    first = BranchPosition("h", {"line 2": 120}, {"line 1": 100}, starts={"line 2": "100"}).tag
+    second = BranchPosition("h", {"line 2": 130}, {"line 1": 90}, starts={"line 2": "90"}).tag
+    snapshots = history(new(110), first, second, first)
+
+    assert branches(snapshots) == ["", "line 2 from 100", "line 2 from 90", "line 2 from 100"]
+    snapshots.append(giving_up(branch_id(data(1, branch=second)), 5))
+    assert branches(snapshots) == ["", "", "(line 2 from 90)", ""]
+
+
 def test_a_recovery_to_an_earlier_time_forks_from_the_backups_after_that_time() -> None:
     assert branches(history(old(90), old(110), old(120), new(101))) == ["", "line 1", "line 1", "line 2"]
 

@@ -59,6 +59,36 @@ PRIMARY = server("a", {"a": 100})
 PROMOTED = server("b", {"b": 150}, {"a": 100})
 
 
+def test_a_line_with_another_start_is_another_line() -> None:
+    first = changed(PROMOTED, starts={"b": "100"})
+    ahead = changed(first, position={"b": 900})
+    second = changed(ahead, past={"a": 90}, starts={"b": "90"})
+    successor = changed(server("c", {"c": 950}, {"a": 90, "b": 900}), starts={"b": "90", "c": "900"})
+    of_standby = changed(first, writes=None)
+
+    assert relation(first, ahead) is Relation.FOLLOWS
+    assert relation(second, successor) is Relation.CONTINUES
+    for earlier, later in ((first, second), (second, first), (first, successor), (second, of_standby)):
+        assert relation(earlier, later) is Relation.FORK
+        assert not starts_history(earlier, later)
+    assert first.position
+    assert second.position
+    assert could_look_forked(first.position, second.position)
+
+
+def test_a_line_whose_start_is_unknown_passes_for_any_of_its_name() -> None:
+    known = changed(PROMOTED, starts={"b": "100"}, promoted="monday")
+
+    assert relation(known, PROMOTED) is relation(PROMOTED, known) is Relation.FOLLOWS
+
+
+def test_another_promotion_at_the_same_start_is_a_break_but_proves_no_fork() -> None:
+    first = changed(PROMOTED, promoted="monday")
+
+    assert relation(first, changed(first, position={"b": 900})) is Relation.FOLLOWS
+    assert relation(first, changed(first, position={"b": 900}, promoted="friday")) is Relation.UNKNOWN
+
+
 def test_states_without_positions_follow_each_other_until_their_logs_break() -> None:
     assert relation(server("a"), server("a")) is Relation.FOLLOWS
     assert relation(server("a"), server("b")) is Relation.FOLLOWS

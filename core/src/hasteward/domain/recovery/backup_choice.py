@@ -97,7 +97,7 @@ def _of_target_branch(
             for branch in branches
             if relate(branch.state, live).is_unbroken or starts_history(branch.state, live)
         ]
-        on_same_lines = [branch for branch in branches if branch.position.name == live.position.name]
+        on_same_lines = [branch for branch in branches if branch.position.has_lines_of(live.position)]
         own = [branch for branch in own if branch in on_same_lines] or own
         if len(own) == 1:
             return on_branch(backups, own[0])

@@ -218,7 +218,7 @@ class PassedBackups:
         own = self.taken.state.position
         for data in map(self.timeline.backup_data, usable):
             position = data.state.position
-            is_of_own_member = own and position and own.writes and position.writes == own.writes
+            is_of_own_member = own and position and own.writes and own.writes_like(position)
             if not is_of_own_member:
                 if self._is_ahead(data):
                     yield self._line_about_other(data)

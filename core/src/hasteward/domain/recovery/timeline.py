@@ -183,12 +183,13 @@ class Timeline:
 
     def _is_given_up(self, end: RestorableData) -> bool:
         """Return whether a chain's base, or a later backup of its server, is of a branch given up."""
-        writes = end.state.position.writes if end.state.position else None
+        own = end.state.position
         later = takewhile(lambda entry: entry is not end.entry, self.backups)
         for entry in (*later, end.entry):
             if entry.fork and entry.fork.given_up:
                 is_own = is_same_server(entry.snapshot.identifiers, end.state.identifiers)
-                if entry is end.entry or (is_own and writes and entry.fork.position.writes == writes):
+                has_same_writer = own and own.writes and own.writes_like(entry.fork.position)
+                if entry is end.entry or (is_own and has_same_writer):
                     return True
         return False
 

@@ -7,12 +7,13 @@ positions in the history show that one of them lacks the other's commits.
 from __future__ import annotations
 
 import functools
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from urllib.parse import parse_qsl, urlencode
 
 _POSITION = "at:"
 _PAST = "left:"
+_START = "from:"
 _WRITES = "writes"
 #: A command decodes the listing several times, and a large repository has some thousand backups.
 _CACHED_TAGS = 8192
@@ -31,6 +32,10 @@ class BranchPosition:
 
     `writes` are the lines on which this very server issues the numbers; None if that is not known. A position
     is evidence that a server has another's commits only if they are given.
+
+    Two promotions can give their lines the same name. `starts` says where each line began, if that is known:
+    a line with another start is another line. Both can have the same start too, so the writer of a line gives
+    the time at which it was `promoted`. A copy of its files may give another, so that proves no fork.
     """
 
     history: str
@@ -38,11 +43,14 @@ class BranchPosition:
     past: Mapping[str, int] = field(default_factory=dict)
     forgotten_until: int = 0
     writes: tuple[str, ...] | None = None
+    starts: Mapping[str, str] = field(default_factory=dict)
+    promoted: str = ""
 
     @property
     def name(self) -> str:
-        """The lines that the server is on, for a message: ``timeline 2``."""
-        return ", ".join(sorted(self.position))
+        """The lines that the server is on, for a message: ``timeline 2 from 0/3000148``."""
+        starts = {line: f" from {start}" for line, start in self.starts.items()}
+        return ", ".join(line + starts.get(line, "") for line in sorted(self.position))
 
     @property
     def own_past(self) -> dict[str, int]:
@@ -77,13 +85,26 @@ class BranchPosition:
 
     def _covers(self, other: BranchPosition, on_other_lines: int) -> bool:
         reached = {**self.past, **self.position}
-        return self.history == other.history and all(
+        is_comparable = self.history == other.history and not self.reuses_line_of(other)
+        return is_comparable and all(
             reached.get(line, on_other_lines) >= number for line, number in other.position.items()
         )
 
+    def reuses_line_of(self, other: BranchPosition) -> bool:
+        """Return whether the two are known to mean different lines by one name."""
+        return any(other.starts.get(line, start) != start for line, start in self.starts.items())
+
+    def has_lines_of(self, other: BranchPosition) -> bool:
+        """Return whether the two are on the same lines, as far as that is known."""
+        return self.position.keys() == other.position.keys() and not self.reuses_line_of(other)
+
+    def writes_like(self, other: BranchPosition) -> bool:
+        """Return whether the two servers write the same lines, as far as that is known."""
+        return self.writes == other.writes and not self.reuses_line_of(other)
+
     def is_behind(self, other: BranchPosition) -> bool:
         """Return whether this position is on the same lines as `other`, and not ahead on any of them."""
-        return self.position.keys() == other.position.keys() and other.contains(self)
+        return self.has_lines_of(other) and other.contains(self)
 
     def has_left(self, other: BranchPosition) -> bool:
         """Return whether the two have a common past, but this position lacks more of `other` than by lag."""
@@ -97,6 +118,9 @@ class BranchPosition:
         pairs: list[tuple[str, object]] = [("history", self.history)]
         pairs += [(_POSITION + line, number) for line, number in self.position.items()]
         pairs += [(_PAST + line, number) for line, number in self.past.items()]
+        pairs += [(_START + line, start) for line, start in self.starts.items()]
+        if self.promoted:
+            pairs.append(("promoted", self.promoted))
         if self.forgotten_until:
             pairs.append(("forgotten", self.forgotten_until))
         if self.writes is not None:
@@ -115,14 +139,20 @@ def _decode(tag: str) -> BranchPosition | None:
     values = dict(pairs)
     writes = tuple(line for key, line in pairs if key == _WRITES and line) if _WRITES in values else None
     try:
-        position = _numbers_by_line(values, _POSITION)
-        past = _numbers_by_line(values, _PAST)
-        branch = BranchPosition(values["history"], position, past, int(values.get("forgotten", 0)), writes)
+        branch = BranchPosition(
+            history=values["history"],
+            position=_by_line(values, _POSITION, int),
+            past=_by_line(values, _PAST, int),
+            forgotten_until=int(values.get("forgotten", 0)),
+            writes=writes,
+            starts=_by_line(values, _START, str),
+            promoted=values.get("promoted", ""),
+        )
     except KeyError, ValueError:
         return None
     # A server that has issued no number yet has a position too: it shows that a log was reset.
-    return branch if position or writes else None
+    return branch if branch.position or writes else None
 
 
-def _numbers_by_line(values: Mapping[str, str], prefix: str) -> dict[str, int]:
-    return {key.removeprefix(prefix): int(value) for key, value in values.items() if key.startswith(prefix)}
+def _by_line[T](values: Mapping[str, str], prefix: str, parse: Callable[[str], T]) -> dict[str, T]:
+    return {key.removeprefix(prefix): parse(value) for key, value in values.items() if key.startswith(prefix)}

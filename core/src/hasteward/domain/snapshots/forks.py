@@ -85,7 +85,8 @@ def branch_id(backup: Snapshot) -> str:
     position = BranchPosition.of(backup.tags.branch)
     if position is None:
         return ""
-    return digest(FORKED, backup.tags.engine, backup.cluster, backup.tags.identity, position.name)[:8]
+    lines = (position.name, *position.starts.values())
+    return digest(FORKED, backup.tags.engine, backup.cluster, backup.tags.identity, *lines)[:8]
 
 
 def forked_branches(
@@ -133,8 +134,8 @@ def history_tag(backups: Sequence[Snapshot], history_tags: Mapping[str, str]) ->
 def _is_one_line(backups: Sequence[Snapshot]) -> bool:
     """Return whether all backups are on the same single line. That is the usual case, and never a fork."""
     positions = filter(None, (BranchPosition.of(backup.tags.branch) for backup in backups))
-    lines = {tuple(position.position) for position in positions}
-    return len(lines) == 1 and len(lines.pop()) == 1
+    lines = {(tuple(position.position), *position.starts.values()) for position in positions}
+    return len(lines) == 1 and len(lines.pop()[0]) == 1
 
 
 class _Tree:
@@ -160,7 +161,7 @@ class _Tree:
         restarted = [branch for branch in current if starts_history(branch.last, state)]
         followed = [branch for branch in comparable if relations[branch].is_unbroken]
         # An old primary without new commits is contained in its successor, whose branch is still another.
-        on_same_lines = [branch for branch in followed if branch.position.name == position.name]
+        on_same_lines = [branch for branch in followed if branch.position.has_lines_of(position)]
         continued = [branch for branch in followed if relations[branch] is Relation.CONTINUES]
         if candidates := on_same_lines or continued or restarted or followed:
             own = max(candidates, key=lambda branch: branch.last.time)

@@ -169,7 +169,7 @@ def has_reached(state: DataState, other: DataState) -> bool:
 def could_look_forked(earlier: BranchPosition, later: BranchPosition) -> bool:
     """Return whether two positions share a line but not their writer, as those of two branches do."""
     later_lines = {*later.position, *later.past, *(later.writes or ())}
-    return earlier.writes != later.writes and not later_lines.isdisjoint({*earlier.position, *earlier.past})
+    return not earlier.writes_like(later) and not later_lines.isdisjoint({*earlier.position, *earlier.past})
 
 
 def has_changed(earlier: Identity, later: Identity) -> bool:
@@ -230,14 +230,15 @@ def _share_commits(earlier: DataState, later: DataState) -> bool:
     if not (before and after and before.position):
         return False
     if _have_same_writer(earlier, later):
-        return after.contains(before) and not _is_other_server(earlier, later)
+        is_other_promotion = before.promoted and after.promoted and before.promoted != after.promoted
+        return after.contains(before) and not (is_other_promotion or _is_other_server(earlier, later))
     return after.contains(before) or (after.is_behind(before) and not _is_behind_on_own_line(before, after))
 
 
 def _have_same_writer(earlier: DataState, later: DataState) -> bool:
     """Return whether both servers write the same line. Two members of one cluster never do."""
     before, after = earlier.position, later.position
-    if not (before and after and after.writes):
+    if not (before and after and after.writes) or after.reuses_line_of(before):
         return False
     if before.writes is not None:
         return not set(before.writes).isdisjoint(after.writes)

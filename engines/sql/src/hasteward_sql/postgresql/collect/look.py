@@ -15,16 +15,17 @@ from hasteward_sql.postgresql.facts.look import IS_HALF_LOADED, PRIMARY_TIMELINE
 LOOK_FIELDS = f"""'system', {SYSTEM_ID}, 'recovery', pg_is_in_recovery(),
  'half_loaded', array(SELECT datname FROM pg_database d WHERE {IS_HALF_LOADED} ORDER BY 1)"""
 _WAL_SQL = f"""
-SELECT json_build_object('timeline', timeline, 'lsn', lsn - '0/0', 'history', {{history}},
+SELECT json_build_object('timeline', timeline, 'lsn', lsn - '0/0', {{history}},
  'started', extract(epoch FROM pg_postmaster_start_time())) FROM (SELECT
  CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END lsn,
  CASE WHEN pg_is_in_recovery() THEN greatest((SELECT received_tli FROM pg_stat_wal_receiver),
    (pg_control_checkpoint()).timeline_id, (pg_control_recovery()).min_recovery_end_timeline)
   ELSE {PRIMARY_TIMELINE} END timeline) wal
 """
+_HISTORY_FILE = "'pg_wal/' || lpad(upper(to_hex(timeline)), 8, '0') || '.history'"
 #: read as bytes, because the file may name a restore point in any encoding
-_HISTORY_FILE_SQL = """encode(pg_read_binary_file(
- 'pg_wal/' || lpad(upper(to_hex(timeline)), 8, '0') || '.history', 0, 1048576, true), 'escape')"""
+_HISTORY_FIELDS = f"""'history', encode(pg_read_binary_file({_HISTORY_FILE}, 0, 1048576, true), 'escape'),
+ 'history_written', extract(epoch FROM (pg_stat_file({_HISTORY_FILE}, true)).modification)::bigint"""
 
 
 def read_look(context: EngineContext, login: Login) -> ServerLook:
@@ -38,7 +39,7 @@ def read_facts(context: EngineContext, login: Login, *more_fields: str) -> Any:
     The branch is left out if a managed service withholds its functions.
     """
     fields = ", ".join((LOOK_FIELDS, *more_fields))
-    wal_sql = _WAL_SQL.format(history=_HISTORY_FILE_SQL if login.superuser else "NULL")
+    wal_sql = _WAL_SQL.format(history=_HISTORY_FIELDS if login.superuser else "'history', NULL")
     try:
         return query(context, login, f"SELECT json_build_object({fields}, 'wal', ({wal_sql}))")
     except RunFailed as error:
@@ -59,6 +60,7 @@ def parse_look(login: Login, facts: Any) -> ServerLook:
             lsn=int(wal["lsn"]),
             history_file=wal["history"],
             is_primary=not facts["recovery"],
+            history_written=str(wal.get("history_written") or ""),
         )
         started = str(wal.get("started", ""))
     return ServerLook(

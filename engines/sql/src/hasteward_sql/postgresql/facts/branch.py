@@ -13,12 +13,19 @@ _HISTORY_LINE = re.compile(r"^(\d+)\s+([0-9A-F]+)/([0-9A-F]+)", re.MULTILINE)
 
 
 def branch_of(
-    system_id: str, *, timeline: int, lsn: int, history_file: str | None, is_primary: bool = False
+    system_id: str,
+    *,
+    timeline: int,
+    lsn: int,
+    history_file: str | None,
+    is_primary: bool = False,
+    history_written: str = "",
 ) -> BranchPosition:
     """Return the branch of a server that has reached `lsn` on `timeline`.
 
     `history_file` is None if it cannot be read, which needs a superuser. Every lower timeline may then be an
-    ancestor, up to `lsn`.
+    ancestor, up to `lsn`, and nothing tells two timelines with one number apart. `history_written` is the
+    time of that file: a primary has written it at its promotion, but a standby has fetched it at any time.
     """
     if history_file is None:
         ends = dict.fromkeys(range(1, timeline), lsn)
@@ -29,9 +36,20 @@ def branch_of(
         }
     past = {f"timeline {number}": ends[number] for number in sorted(ends)[-_MAX_PAST:]}
     line = f"timeline {timeline}"
-    return BranchPosition(system_id, {line: lsn}, past, writes=(line,) if is_primary else None)
+    # A timeline begins where the one before it was left.
+    successors = zip([*past, line][1:], past.values(), strict=True)
+    starts = {successor: f"{end >> 32:X}/{end & 0xFFFFFFFF:X}" for successor, end in successors}
+    return BranchPosition(
+        system_id,
+        {line: lsn},
+        past,
+        writes=(line,) if is_primary else None,
+        starts={} if history_file is None else starts,
+        promoted=history_written if is_primary else "",
+    )
 
 
 def timeline_of(branch: BranchPosition) -> int:
     """Return the timeline of a branch that `branch_of` has made."""
-    return int(branch.name.removeprefix("timeline "))
+    (line,) = branch.position
+    return int(line.removeprefix("timeline "))
