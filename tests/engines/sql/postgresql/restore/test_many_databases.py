@@ -1,15 +1,19 @@
-"""Many small databases share the streams that create them, and each comes back as it was."""
+"""Many small databases share the streams that create and load them, and each comes back as it was."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from pathlib import Path
+from typing import Any
 
 import pytest
 
+from hasteward import RunFailed, Unproven
+
 from tests.engines.sql.postgresql.support import postgres_kit
+from tests.engines.sql.postgresql.support.postgres_kit import Postgres
 from tests.engines.sql.postgresql.support.postgres_oracle import Oracle, differences, look
-from tests.engines.standalone.support.standalone_kit import Watched
+from tests.engines.standalone.support.standalone_kit import Death, DyingHost, Watched
 
 pytestmark = pytest.mark.servers
 
@@ -29,6 +33,20 @@ CREATE TABLE t AS SELECT 'a=>1'::hstore AS pairs;
 \\connect d
 CREATE MATERIALIZED VIEW v AS SELECT 1 AS n;
 """
+#: Its index needs a function that fails once a certain role exists.
+SHOP = """
+CREATE DATABASE {name};
+\\connect {name}
+CREATE FUNCTION same(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$BEGIN
+  IF EXISTS (SELECT FROM pg_roles WHERE rolname = 'broken_{name}') THEN RAISE 'broken'; END IF;
+  RETURN n; END$$;
+CREATE TABLE orders (id serial PRIMARY KEY, shop text);
+INSERT INTO orders (shop) VALUES ('{name}');
+CREATE INDEX of_{name} ON orders (same(id));
+"""
+SHOPS = [f"shop{number}" for number in range(8)]
+OURS = """SELECT datname FROM pg_database WHERE datname ~ '^hasteward'
+UNION ALL SELECT rolname FROM pg_roles WHERE rolname ~ '^hasteward'"""
 
 
 @pytest.fixture
@@ -45,7 +63,7 @@ def oracle() -> Iterator[Oracle]:
 def test_databases_that_are_created_together_are_as_they_were(
     oracle: Oracle, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("hasteward_sql.postgresql.restore.load.snapshot._BATCH", 3)
+    monkeypatch.setattr("hasteward_sql.postgresql.restore.load.snapshot._MANY", 3)
     server = oracle.server("source")
     server.psql(DATABASES)
     keeper, before = oracle.keeper(server), look(server)
@@ -60,8 +78,96 @@ def test_databases_that_are_created_together_are_as_they_were(
     keeper.restore(keep_old=False)
     assert loads_with_little_memory() == 0, "a view may need more"
     keeper.restore("e", "cé", "b", "a", keep_old=False)
-    assert loads_with_little_memory() == 4
+    assert loads_with_little_memory() == 2, "two databases share each session"
 
+    assert list(differences(before, look(server))) == []
+
+
+@pytest.fixture
+def shops(oracle: Oracle) -> tuple[Postgres, Any]:
+    """A server with `SHOPS`, and hasteward with a backup of it."""
+    server = oracle.server("source")
+    server.psql("".join(SHOP.format(name=name) for name in SHOPS))
+    keeper = oracle.keeper(server)
+    keeper.backup()
+    return server, keeper
+
+
+def test_more_databases_need_no_more_commands(shops: tuple[Postgres, Any]) -> None:
+    server, keeper = shops
+    before = look(server)
+    commands: list[Sequence[str]] = []
+    keeper.host = Watched(keeper.host, commands.append)
+    counts = []
+
+    for names in (SHOPS[:4], SHOPS):
+        server.psql("".join(f"DROP DATABASE {name};" for name in names))
+        commands.clear()
+        keeper.restore(*names)
+        counts.append(len(commands))
+
+    assert counts[1] == counts[0]
+    assert sum("replay" in command for command in commands) == 2, "one for each session"
+    assert list(differences(before, look(server))) == []
+
+
+def test_an_error_in_a_shared_session_names_its_database_and_object(shops: tuple[Postgres, Any]) -> None:
+    server, keeper = shops
+    server.psql("CREATE ROLE broken_shop2")
+
+    with pytest.raises(RunFailed, match=r"^index of_shop2 .*in database shop2 cannot be created: broken"):
+        keeper.restore(*SHOPS)
+
+    assert server.psql(OURS) == ""
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("ending", [b"SELECT $open$", b"/*", b"COPY public.orders (shop) FROM stdin;"])
+def test_a_dump_that_swallows_the_way_to_the_next_database_fails_the_restore(
+    shops: tuple[Postgres, Any], monkeypatch: pytest.MonkeyPatch, ending: bytes
+) -> None:
+    """No pg_dump writes such a dump, so its end is added on the way to psql."""
+    server, keeper = shops
+    monkeypatch.setattr(
+        "hasteward_sql.postgresql.restore.load.database.DatabaseLoader.closing",
+        lambda loader: ending + b"\n" if loader.name == "shop1" else b"",
+    )
+
+    with pytest.raises((RunFailed, Unproven)):
+        keeper.restore(*SHOPS)
+
+    assert server.psql(OURS) == ""
+
+
+@pytest.mark.long
+@pytest.mark.sweep(2)
+@pytest.mark.parametrize("done", [False, True])
+@pytest.mark.parametrize("session", [1, 2])
+def test_killed_at_a_shared_session_it_changes_nothing_and_the_next_run_cleans_up(
+    shops: tuple[Postgres, Any], session: int, done: bool
+) -> None:
+    server, keeper = shops
+    before = look(server)
+    host = keeper.host
+    dying = DyingHost(host, at=0, done=done)
+    sessions: list[Sequence[str]] = []
+
+    def die_at_the_session(command: Sequence[str]) -> None:
+        if "replay" in command:
+            sessions.append(command)
+            if len(sessions) == session:
+                dying.at = dying.calls + 1
+
+    keeper.host = Watched(dying, die_at_the_session)
+    with pytest.raises(Death):
+        keeper.restore(*SHOPS, keep_old=False)
+    assert server.psql(OURS), "what it was loading is left"
+    assert [server.psql("SELECT shop FROM orders", name) for name in SHOPS] == SHOPS
+
+    keeper.host = host
+    keeper.restore(*SHOPS, keep_old=False)
+
+    assert server.psql(OURS) == ""
     assert list(differences(before, look(server))) == []
 
 

@@ -456,11 +456,13 @@ def feed_section(
     what: str,
     known: str = "",
     short: bool = False,
+    later_logins: Sequence[Login] = (),
 ) -> str:
     """Run a program with `chunks` on stdin, and return the end of its output.
 
-    The password is passed on a separate file descriptor. `known` is the digest of `chunks`, if known. `short`
-    says that they fit into memory, which makes the upload start sooner.
+    The password is passed on a separate file descriptor, followed by those of the `later_logins` to which
+    `chunks` connect. `known` is the digest of `chunks`, if known. `short` says that they fit into memory,
+    which makes the upload start sooner.
     """
     with _errors_without_prompt():
         result = upload(
@@ -470,7 +472,7 @@ def feed_section(
             chunks,
             what=what,
             algorithm=login.algorithm,
-            feed=login.feed,
+            feed="".join(each.feed for each in (login, *later_logins)),
             known=known,
             with_digest=False,
             short=short,

@@ -49,11 +49,15 @@ def do_block(body: bytes) -> bytes:
 
 def conninfo(database: str) -> str:
     """Return a libpq connection string that holds only the name of `database`."""
-    return "dbname='" + _reject_zero_byte(database).replace("\\", "\\\\").replace("'", "\\'") + "'"
+    return f"dbname={_parameter_value(database)}"
 
 
-def connect(database: str) -> str:
-    r"""Return psql's ``\connect`` command for `database`.
+def _parameter_value(text: str) -> str:
+    return "'" + _reject_zero_byte(text).replace("\\", "\\\\").replace("'", "\\'") + "'"
+
+
+def connect(database: str, *, user: str = "") -> str:
+    r"""Return psql's ``\connect`` command for `database`, as `user` or else as the current user.
 
     Raises InvalidInput for a name with a line break, which pg_dump refuses too.
     """
@@ -62,7 +66,10 @@ def connect(database: str) -> str:
             f"the name of database {database!r} holds a line break, and pg_dump refuses such a name",
             hint="rename it: ALTER DATABASE ... RENAME TO",
         )
-    return f"\\connect -reuse-previous=on {identifier(conninfo(database))}"
+    parameters = conninfo(database)
+    if user:
+        parameters += f" user={_parameter_value(user)}"
+    return f"\\connect -reuse-previous=on {identifier(parameters)}"
 
 
 def setting_items(value: str) -> list[str]:

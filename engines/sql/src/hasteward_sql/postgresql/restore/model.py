@@ -132,6 +132,8 @@ class LoadSessions:
     count: int = 1
     settings: tuple[str, ...] = ()
     for_small: LoadSessions | None = None
+    #: whether each session has the second connection that psql needs to go from one database to the next
+    can_reconnect: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -21,6 +21,7 @@ from hasteward import (
     SkippedObject,
     StepDone,
     Warned,
+    some_of,
 )
 from hasteward_sql.formatting import some
 from hasteward_sql.postgresql import sequences
@@ -92,6 +93,8 @@ from hasteward_sql.postgresql.restore.server.swap import run_as_superuser
 _LOCKABLE = 20_000
 #: A session is silent while it builds an index. It gets one more stall timeout per this many bytes of work.
 _PATIENCE = 256 * 1024 * 1024
+#: Creating an empty database can take as long as so many bytes of work, because it may need a checkpoint.
+_CREATION_WORK = _PATIENCE // 8
 #: poll(2) cannot wait longer than 24 days
 _MOST_PATIENCE_SECONDS = 7 * 24 * 3600
 _LOAD_TRIGGER = re.compile(f"(?:CREATE|ALTER) EVENT TRIGGER {AIDS_TRIGGER}".encode())
@@ -116,6 +119,11 @@ def with_longer_stall_timeout(context: EngineContext, work: int) -> EngineContex
     usual = context.tuning.stall_seconds
     stall = usual + min(usual * (work // _PATIENCE), _MOST_PATIENCE_SECONDS)
     return replace(context, tuning=replace(context.tuning, stall_seconds=stall))
+
+
+def with_time_for(context: EngineContext, databases: Sequence[DatabaseLoader]) -> EngineContext:
+    """Return `context` with a stall timeout for a script that may be silent while it works on `databases`."""
+    return with_longer_stall_timeout(context, sum(max(each.size, _CREATION_WORK) for each in databases))
 
 
 def _without_load_triggers(statement: bytes) -> bytes:
@@ -158,7 +166,8 @@ class DatabaseLoader:
         self._target = target
         self._destination = target.swap_context.destination
         self._shared = shared
-        self._load_login = self._destination.login
+        #: The login that replays the dump; that of the loading role once the database is created.
+        self.load_login = self._destination.login
         # The database's own tablespace needs no privilege.
         self._tablespaces = [name for name in target.tablespaces if name != item.entry["tablespace"]]
         self._publications = Publications()
@@ -180,6 +189,8 @@ class DatabaseLoader:
         self.name = item.name
         #: Whether the database or its loading role may exist in the server.
         self.begun = False
+        #: The number of databases, this one included, that one psql process finishes.
+        self.batch_size = 1
         #: The line in the result that says how the loaded database compares with the dump.
         self.check = ""
         #: A line for each sequence that was behind its rows.
@@ -287,6 +298,12 @@ class DatabaseLoader:
         return self._target.leave_out or not self.item.one_moment
 
     @property
+    def may_omit(self) -> bool:
+        """Whether finishing the database may report objects or privileges that were left out."""
+        is_upgrade = self._target.source_major != self._destination.server.major
+        return self._may_lack_objects or self._target.may_skip or is_upgrade
+
+    @property
     def guard(self) -> str:
         """SQL that fails unless the session is in the database that this run has created; "" if not needed.
 
@@ -297,30 +314,30 @@ class DatabaseLoader:
         return require_loading(self._context.run.id) if has_users_name else ""
 
     @property
-    def _size(self) -> int:
+    def size(self) -> int:
         """The size of the dump or of the dumped database, whichever is larger, for scaling stall timeouts.
 
         A CHECK or the refresh of a view may read that many bytes without printing anything.
         """
         return max(self.item.section.length, int(self.item.entry.get("bytes") or 0))
 
-    @property
-    def _patient_context(self) -> EngineContext:
-        """The context with a stall timeout that is long enough for the size of this database."""
-        return with_longer_stall_timeout(self._context, self._size)
-
     def _run_script(
-        self, script: str, what: str, *, database: str = "", settings: Sequence[str] = SETTINGS
+        self,
+        script: str,
+        what: str,
+        *,
+        database: str = "",
+        settings: Sequence[str] = SETTINGS,
+        others: Sequence[DatabaseLoader] = (),
     ) -> str:
         """Run a script as the user's login, normally a superuser, and return its output.
 
         `what` names it in errors. `database` is the database being loaded, or "" for the login's own. In the
-        former, the script first checks that nobody has replaced it, and gets a longer stall timeout.
+        former, the script first checks that nobody has replaced it. The script may work on `others` too.
         """
-        context = self._context
         if database:
             script = f"{self.guard}\n{script}"
-            context = self._patient_context
+        context = with_time_for(self._context, (self, *others))
         login = self._destination.login
         return run_as_superuser(context, login, script, what, database=database, settings=settings)
 
@@ -335,8 +352,8 @@ class DatabaseLoader:
             self._run_script(script, what, database=database, settings=LOAD_SETTINGS)
             return
         run_script(
-            self._patient_context,
-            self._load_login,
+            with_time_for(self._context, [self]),
+            self.load_login,
             script,
             what=what,
             database=database,
@@ -374,9 +391,9 @@ class DatabaseLoader:
             loader.begun = True
         what = f"creating {self.name} and its extensions"
         if others:
-            what = f"creating {', '.join(loader.name for loader in batch)} and their extensions"
+            what = f"creating {some_of([loader.name for loader in batch])} and their extensions"
         with self._server_objects_lock(*others):
-            self._run_script(script, what, settings=LOAD_SETTINGS)
+            self._run_script(script, what, settings=LOAD_SETTINGS, others=others)
         for loader in batch:
             loader.choose_login()
 
@@ -421,30 +438,40 @@ class DatabaseLoader:
                 if shared.host is None:
                     # The role may lack CONNECT on every database but its own.
                     shared.host = log_in(self._context, self._destination, role, self.item.loaded_as).host
-        self._load_login = role.login(self._destination.login, shared.host)
+        self.load_login = role.login(self._destination.login, shared.host)
+
+    @property
+    def session_options(self) -> list[str]:
+        """The settings, as ``name=value``, with which a session logs in to load content."""
+        options = ["synchronous_commit=off", *self._target.sessions.settings]
+        # TimescaleDB needs triggers: one of them merges the rows of its catalog.
+        if not self.role and not timescale.uses(self.item):
+            options.append(NO_TRIGGERS)
+        return options
+
+    @property
+    def first_statements(self) -> str:
+        """The SQL that each session runs before any content."""
+        return self.guard + read_as_dumped(self.item.entry)
+
+    @property
+    def fits_one_transaction(self) -> bool:
+        """Whether a single session loads in one transaction: in a scratch server with enough locks."""
+        objects = self.item.entry["counts"]
+        can_lock_all = objects is not None and sum(objects.values()) * self._target.sessions.count < _LOCKABLE
+        return self._destination.disposable and can_lock_all
 
     def _replay_command(self, stream: SessionInput) -> list[str]:
-        """Return the psql command that replays `stream`.
-
-        A scratch server loads a whole database in one transaction, if it can lock that many objects.
-        """
-        item = self.item
-        sessions = self._target.sessions
-        options = ["synchronous_commit=off", *sessions.settings]
-        # TimescaleDB needs triggers: one of them merges the rows of its catalog.
-        if not self.role and not timescale.uses(item):
-            options.append(NO_TRIGGERS)
-        objects = item.entry["counts"]
-        can_lock_all = objects is not None and sum(objects.values()) * sessions.count < _LOCKABLE
+        """Return the psql command that replays `stream`."""
         return replay_command(
             self._context,
             self._destination,
-            self._load_login,
-            item.loaded_as,
-            options,
+            self.load_login,
+            self.item.loaded_as,
+            self.session_options,
             skipped=stream.skipped,
-            single_transaction=stream.alone and self._destination.disposable and can_lock_all,
-            first=self.guard + read_as_dumped(item.entry),
+            single_transaction=stream.alone and self.fits_one_transaction,
+            first=self.first_statements,
         )
 
     def replay(self, stream: SessionInput) -> None:
@@ -456,14 +483,14 @@ class DatabaseLoader:
         lines = ObjectLines(item.entry["encoding"], skipped=stream.skipped)
         chunks = stream.chunks if stream.only_rows else lines.follow(stream.chunks)
         # A digest that is known in advance was computed with the backup's algorithm.
-        algorithm = Algorithm(item.section.algorithm) if stream.known else self._load_login.algorithm
+        algorithm = Algorithm(item.section.algorithm) if stream.known else self.load_login.algorithm
         # `work` lengthens the stall timeout; it is 0 for a stream of rows. For statements, assume at least
         # the database's size, because the estimate misses some work, such as the keys of partitioned tables.
-        work = max(stream.work, self._size) if stream.work else 0
+        work = max(stream.work, self.size) if stream.work else 0
         try:
             output = feed_section(
                 with_longer_stall_timeout(context, work),
-                replace(self._load_login, algorithm=algorithm),
+                replace(self.load_login, algorithm=algorithm),
                 argv,
                 chain(chunks, reports),
                 what=f"the load of database {item.dumped_as}",
@@ -475,11 +502,12 @@ class DatabaseLoader:
         if reports:
             self._take_report(output)
 
-    def explained(self, error: RunFailed, lines: ObjectLines) -> RunFailed:
+    def explained(self, error: RunFailed, lines: ObjectLines, *, name: str = "") -> RunFailed:
         """Return the error of a failed load with a hint on what to do.
 
         If the load stopped at an index, constraint or view that a forced restore could skip, the error names
         that object. If skipping was allowed already, the hint says which objects are never skipped.
+        `name` replaces the database's name in the message.
         """
         if self._target.may_skip:
             error = self.with_hint(error)
@@ -494,7 +522,7 @@ class DatabaseLoader:
         if self.role and not hint:
             hint = self.with_hint(error).hint
         return RunFailed(
-            f"{failed.title} in database {self.item.dumped_as} cannot be created: {failed.reason}",
+            f"{failed.title} in database {name or self.item.dumped_as} cannot be created: {failed.reason}",
             hint=hint,
             code=OBJECT_FAILED,
         ).forcible()
@@ -512,7 +540,7 @@ class DatabaseLoader:
         """Create the database in a scratch server from a schema-only dump, with a load's privileges."""
         self.create(rows=False)
         context = self._context
-        login = self._load_login
+        login = self.load_login
         what = f"defining {self.name}"
         script = edited([unwrapped(definitions)], self.edit or bytes)
         options = [] if self.role else [NO_TRIGGERS]
@@ -530,16 +558,17 @@ class DatabaseLoader:
         findings = dict(zip(names, answers, strict=True))
         script = ""
         for loader in batch:
+            loader.batch_size = len(batch)
             if script:
                 # With -W, psql asks for the password at each \connect.
                 script += f"{connect(loader.item.loaded_as)}\n{login.feed}{loader.guard}\n"
             # Only the last commit waits for the disk and the standbys. That covers all earlier commits.
             script += _ASYNC_COMMIT + loader.last_steps(findings.get(loader.item.loaded_as, _NO_FINDINGS))
             script += f"RESET synchronous_commit;\n{database_properties(loader.item, login)}"
-        what = f"the owners, privileges and settings of {', '.join(loader.name for loader in batch)}"
+        what = f"the owners, privileges and settings of {some_of([loader.name for loader in batch])}"
         try:
             with self._server_objects_lock(*others):
-                output = self._run_script(script, what, database=self.item.loaded_as)
+                output = self._run_script(script, what, database=self.item.loaded_as, others=others)
         except RunFailed as error:
             raise counts.explained(error, *(loader.item for loader in batch)) from error.__cause__
         for loader in batch:
@@ -633,7 +662,7 @@ class DatabaseLoader:
         skipped_keys = links_in(self._skipping.failed_statements())
         has_all_keys = not self._skipping.failures
         script = sequences.for_database(
-            self.item.new_name, skipped_links=skipped_keys, has_all_keys=has_all_keys
+            self.item.new_name, skipped_links=skipped_keys, has_all_keys=has_all_keys, reports=self.batch_size
         )
         return stored + script.encode()
 

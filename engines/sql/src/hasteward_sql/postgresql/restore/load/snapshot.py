@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field
 from functools import partial
-from itertools import takewhile
 
 from hasteward import (
     ChecksumMatch,
     EngineContext,
+    Feed,
     Lack,
     Piece,
     RestoreSource,
@@ -30,9 +32,10 @@ from hasteward_sql.postgresql.names import section_keys
 from hasteward_sql.postgresql.restore.load.content import ParallelLoad, load_whole
 from hasteward_sql.postgresql.restore.load.database import DatabaseLoader, SharedLoadState
 from hasteward_sql.postgresql.restore.load.non_superuser import NonSuperuserLoader
+from hasteward_sql.postgresql.restore.load.shared_session import load_together, may_share
 from hasteward_sql.postgresql.restore.model import DatabaseRestore, LoadSessions, PreparedRestore
 from hasteward_sql.postgresql.restore.scripts import timescale
-from hasteward_sql.postgresql.restore.scripts.replay import replay_command
+from hasteward_sql.postgresql.restore.scripts.replay import replay_command, verified_script
 from hasteward_sql.postgresql.restore.scripts.roles import role_script
 from hasteward_sql.postgresql.restore.server.cleanup import drop_created, role_states
 from hasteward_sql.postgresql.restore.server.load_role import LoadRole, drop_role
@@ -40,8 +43,13 @@ from hasteward_sql.postgresql.restore.server.swap import run_as_superuser
 
 #: Creating and finishing a database take about as long as loading so many bytes of rows.
 _DATABASE_WORK = 16 * 1024 * 1024
-#: One psql process creates, or finishes, up to this many small databases.
-_BATCH = 8
+#: More small databases than these get the sessions that suit them.
+_MANY = 8
+#: A batch keeps its dumps in memory.
+_BATCH_BYTES = 4 * 1024 * 1024
+#: The reports of a batch must fit into what a stream keeps of its output. A list of omissions can be long.
+_BATCH_DATABASES = 32
+_BATCH_DATABASES_WITH_OMISSIONS = 8
 #: One transaction takes up to this many sections of roles. Each needs a lock, and locks are limited.
 _ROLE_BATCH = 2000
 
@@ -73,23 +81,27 @@ def _is_small(item: DatabaseRestore) -> bool:
 
 def sessions_for(items: Sequence[DatabaseRestore], usual: LoadSessions) -> LoadSessions:
     """Return the `usual` number and settings of sessions, or their variant for many small databases."""
-    if usual.for_small and len(items) > _BATCH and all(map(_is_small, items)):
+    if usual.for_small and len(items) > _MANY and all(map(_is_small, items)):
         return usual.for_small
     return usual
 
 
-def _finish_batch(workers: Workers, batch: dict[DatabaseLoader, Piece]) -> None:
-    """Schedule the final steps of the databases in `batch` for when their loads have ended; empty `batch`."""
-    databases = list(batch)
+@dataclass(eq=False, slots=True)
+class _Batch:
+    """Consecutive databases that one psql process creates, and one finishes. Only small ones are several."""
 
-    def finish() -> None:
-        """Give all databases of the batch to their owners in one psql process, and report the progress."""
-        databases[0].finish(*databases[1:])
-        workers.advance(len(databases) * _DATABASE_WORK)
+    databases: list[DatabaseLoader]
+    #: the databases whose content one psql process loads too, and their dumps as far as they are read
+    sharing: list[DatabaseLoader] = field(default_factory=list)
+    dumps: list[bytes] = field(default_factory=list)
+    #: the task that creates the databases, and the tasks that load their content
+    created: Piece | None = None
+    loads: list[Piece] = field(default_factory=list)
 
-    if batch:
-        workers.start(finish, after=batch.values())
-    batch.clear()
+    @property
+    def length(self) -> int:
+        """The number of bytes in its dumps."""
+        return sum(database.item.section.length for database in self.databases)
 
 
 class SnapshotLoader:
@@ -103,7 +115,8 @@ class SnapshotLoader:
         self._created_roles: list[str] = []
         self._role_states: dict[str, str] = {}
         self._databases: list[DatabaseLoader] = []
-        self._creations: dict[DatabaseLoader, Piece] = {}
+        #: The task that creates the first database, and so tests the login of a loading role.
+        self._first_creation: Piece | None = None
         self.checks: list[str] = []
         self.switched_off: list[str] = []
         self.lacks: list[Lack] = []
@@ -172,68 +185,112 @@ class SnapshotLoader:
     ) -> int:
         """Load or schedule each section in its stored order, and return the number of sections.
 
-        Roles are stored before the databases that need them. The last section of a database is ``rights``;
-        after it the database is finished, by itself or in a batch of small databases.
+        Roles are stored before the databases that need them. The last section of a database is ``rights``.
         """
         count = 0
         role_sections: dict[Section, bytes] = {}
-        content_tasks: dict[DatabaseLoader, Piece] = {}
-        batch: dict[DatabaseLoader, Piece] = {}
+        batches = {database: batch for batch in self._batches() for database in batch.databases}
         for section, stored in source.read(keys):
             count += 1
             if section.key in self._target.role_keys:
                 role_sections[section] = b"".join(map(bytes, stored))
                 continue
             database = databases[section.name]
+            batch = batches[database]
             if section.kind == "database":
-                if not content_tasks:
+                if self._first_creation is None:
                     self._create_roles(role_sections)
-                content_tasks[database] = self._start(workers, database, section, stored)
+                self._start_content(workers, batch, database, stored)
                 continue
             database.sections[section.kind] = b"".join(map(bytes, stored))
-            if section.kind != "rights":
-                continue
-            if self._can_batch(database.item):
-                batch[database] = content_tasks[database]
-                if len(batch) == _BATCH:
-                    _finish_batch(workers, batch)
-            else:
-                _finish_batch(workers, {database: content_tasks[database]})
-        _finish_batch(workers, batch)
+            if section.kind == "rights" and database is batch.databases[-1]:
+                self._start_finish(workers, batch)
         return count
 
-    def _start(
-        self, workers: Workers, database: DatabaseLoader, section: Section, stored: SectionBytes
-    ) -> Piece:
-        """Schedule the creation of a database and the load of its content. Return the task that ends last."""
-        created = self._creation_task(workers, database)
+    def _batches(self) -> list[_Batch]:
+        """Divide the databases, in the order of the snapshot. Each session gets a share of the small ones."""
+        small = {database for database in self._databases if self._can_batch(database.item)}
+        most = math.ceil(len(small) / self._target.sessions.count)
+        may_omit = any(database.may_omit for database in small)
+        most = min(most, _BATCH_DATABASES_WITH_OMISSIONS if may_omit else _BATCH_DATABASES)
+        batches: list[_Batch] = []
+        for database in sorted(self._databases, key=lambda each: each.item.section.offset):
+            last = batches[-1] if batches else None
+            if (
+                last
+                and {database, last.databases[0]} <= small
+                and len(last.databases) < most
+                and last.length + database.item.section.length <= _BATCH_BYTES
+            ):
+                last.databases.append(database)
+            else:
+                batches.append(_Batch([database]))
+        for batch in batches:
+            sharing = [database for database in batch.databases if may_share(self._target, database.item)]
+            batch.sharing = sharing if len(sharing) > 1 else []
+        return batches
+
+    def _start_creation(self, workers: Workers, batch: _Batch) -> Piece:
+        """Schedule the creation of the databases of `batch`, and return the task that ends last.
+
+        The first database is created alone, so that a rejected login leaves no other database behind.
+        """
+        waiting = batch.databases
+        if self._first_creation is None:
+            self._first_creation = workers.start(waiting[0].create)
+            waiting = waiting[1:]
+        if not waiting:
+            return self._first_creation
+        database, *others = waiting
+        create = partial(database.create_with, others) if others else database.create
+        return workers.start(create, after=[self._first_creation])
+
+    def _start_content(
+        self, workers: Workers, batch: _Batch, database: DatabaseLoader, stored: SectionBytes
+    ) -> None:
+        """Read the dump of a database, and schedule its load, or keep it for the session of its `batch`."""
+        if batch.created is None:
+            batch.created = self._start_creation(workers, batch)
         item = database.item
+        if database in batch.sharing:
+            dump = verified_script(stored, item.section, database.edit, database.row_edits)
+            batch.dumps.append(dump + database.closing())
+            if database is batch.sharing[-1]:
+                self._start_shared_session(workers, batch, after=batch.created)
+            return
         # Unless the user has asked for one session, even a single session loads in steps, to show progress.
         spans = [] if self._context.tuning.parallel == 1 else _spans(item)
         if spans:
-            return ParallelLoad(workers, database, stored, created).start(spans)
-        return load_whole(workers, database, section, stored, after=created, work=item_work(item))
-
-    def _creation_task(self, workers: Workers, database: DatabaseLoader) -> Piece:
-        """Return the task that creates `database`, and schedule that task if it does not exist yet.
-
-        If there are many small databases, one task creates a batch of them. The first database is created
-        alone, so that a rejected login leaves no other database behind.
-        """
-        if database in self._creations:
-            return self._creations[database]
-        if self._creations and len(self._databases) > _BATCH and self._can_batch(database.item):
-            # Databases are loaded in the order of the snapshot, so `database` is the first of this batch.
-            waiting = [loader for loader in self._databases if loader not in self._creations]
-            waiting.sort(key=lambda loader: loader.item.section.offset)
-            batch = list(takewhile(lambda loader: self._can_batch(loader.item), waiting[:_BATCH]))
-            first = next(iter(self._creations.values()))
-            piece = workers.start(partial(database.create_with, batch[1:]), after=[first])
+            load = ParallelLoad(workers, database, stored, batch.created).start(spans)
         else:
-            batch = [database]
-            piece = workers.start(database.create)
-        self._creations.update(dict.fromkeys(batch, piece))
-        return piece
+            work = item_work(item)
+            load = load_whole(workers, database, item.section, stored, after=batch.created, work=work)
+        batch.loads.append(load)
+
+    def _start_shared_session(self, workers: Workers, batch: _Batch, *, after: Piece) -> None:
+        """Schedule one session for the dumps of `batch`. A feed limits how many dumps wait in memory."""
+        items = [database.item for database in batch.sharing]
+
+        def load(feed: Feed) -> None:
+            """Load the dumps, which are the blocks of `feed`, and report the progress."""
+            load_together(self._context, self._target, batch.sharing, list(feed))
+            workers.advance(sum(map(item_work, items)), sent=sum(item.section.length for item in items))
+
+        with workers.feed() as feed:
+            batch.loads.append(workers.start(partial(load, feed), after=[after]))
+            while batch.dumps:
+                feed.put(batch.dumps.pop(0))
+
+    def _start_finish(self, workers: Workers, batch: _Batch) -> None:
+        """Schedule the final steps of the databases of `batch`, for when their loads have ended."""
+        first, *others = batch.databases
+
+        def finish() -> None:
+            """Give the databases to their owners in one psql process, and report the progress."""
+            first.finish(*others)
+            workers.advance(len(batch.databases) * _DATABASE_WORK)
+
+        workers.start(finish, after=batch.loads)
 
     def _can_batch(self, item: DatabaseRestore) -> bool:
         """Return whether the database may be created and finished in a batch with other small databases.

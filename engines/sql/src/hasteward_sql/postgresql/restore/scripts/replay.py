@@ -53,12 +53,17 @@ def supports_restrict(version_number: int) -> bool:
     return version_number >= (_ALL_FROM if first is None else first)
 
 
-def restriction(*, restricted: bool) -> list[str]:
+def new_key() -> str:
+    r"""Return a key for ``\restrict``. It is random, so that a dump cannot lift the restriction."""
+    return secrets.token_hex(16)
+
+
+def restriction(*, restricted: bool, key: str = "") -> list[str]:
     """Return the psql options that make it reject backslash commands; none unless `restricted`.
 
-    A dump could run programs with such commands. The key is random, so the dump cannot lift the restriction.
+    A dump could run programs with such commands. `key` is for a caller that lifts the restriction.
     """
-    return ["-c", f"\\restrict {secrets.token_hex(16)}"] if restricted else []
+    return ["-c", f"\\restrict {key or new_key()}"] if restricted else []
 
 
 def with_script_from_stdin(client: list[str], *, skipped: int, fed: bool) -> list[str]:
@@ -81,11 +86,12 @@ def replay_command(
     skipped: int = 0,
     single_transaction: bool = False,
     first: str = "",
+    key: str = "",
 ) -> list[str]:
     """Return the psql command that runs SQL of a dump from stdin, and prints the SQLSTATE of an error.
 
     The statement `first` runs before the dump, whose first `skipped` lines are left out. Backslash commands
-    are rejected if psql supports that.
+    are rejected if psql supports that, until the script lifts this restriction with the given `key`.
     """
     login = replace(login, major=destination.server.major)
     argv = [*psql(context, login, database, *options, settings=settings), "-v", "VERBOSITY=verbose"]
@@ -93,7 +99,7 @@ def replay_command(
         argv.append("--single-transaction")
     if first:
         argv += ["-c", first]
-    argv += restriction(restricted=supports_restrict(destination.client.number))
+    argv += restriction(restricted=supports_restrict(destination.client.number), key=key)
     return with_script_from_stdin(argv, skipped=skipped, fed=bool(login.feed))
 
 
@@ -113,6 +119,14 @@ def _verified_body(stored: SectionBytes, section: Section) -> Iterator[memoryvie
     for chunk in stored:
         yield chunk[:remaining]
         remaining = max(0, remaining - len(chunk))
+
+
+def verified_script(
+    stored: SectionBytes, section: Section, edit: Edit | None, rows: RowEdits | None
+) -> bytes:
+    """Return all that psql gets of a small dump, after the edits. Raise Unproven if its digest is wrong."""
+    body = _verified_body(stored, section)
+    return unwrapped(b"".join(map(bytes, edited(body, edit, rows) if edit else body)))
 
 
 class ReplayedSection:

@@ -235,8 +235,9 @@ def _choose_sessions(
     small_count = choose_session_count(
         requested, machine, connections=connections, busy=busy, sort_bytes=small_sort
     )
-    for_small = LoadSessions(small_count, (f"maintenance_work_mem={small_sort // 1024}",))
-    return LoadSessions(count, tuple(settings), for_small)
+    small_settings = (f"maintenance_work_mem={small_sort // 1024}",)
+    for_small = LoadSessions(small_count, small_settings, can_reconnect=2 * small_count < connections)
+    return LoadSessions(count, tuple(settings), for_small, can_reconnect=2 * count < connections)
 
 
 def _live_database(row: Mapping[str, Any], committed: str | None) -> LiveDatabase:
