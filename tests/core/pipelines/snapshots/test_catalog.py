@@ -147,6 +147,25 @@ def test_a_section_is_fed_without_its_closing_and_the_next_one_follows(saved: An
         assert read[section.key] == stored[section.offset : section.offset + section.length]
 
 
+def test_the_head_of_an_opened_stream_is_read_again_without_the_repository(saved: Any) -> None:
+    entry = newest(saved)
+    manifest = manifest_of(saved.repository, entry)
+    first, *_, last = manifest.sections
+    stored = saved.repository.files.pop(entry.snapshot.id)
+    begun = (memoryview(stored)[start : start + 3] for start in range(0, len(stored), 3))
+    source = StoredSections(
+        saved.context(), saved.repository, entry.snapshot, lambda: manifest, begun, head_bytes=first.length
+    )
+
+    def read(*keys: str) -> list[bytes]:
+        return [b"".join(map(bytes, pieces)) for _, pieces in source.read(keys)]
+
+    assert read(first.key) == read(first.key) == [stored[: first.length]]
+    assert read(first.key, last.key) == [stored[: first.length], stored[last.offset :]]
+    saved.repository.files[entry.snapshot.id] = stored
+    assert read(last.key) == [stored[last.offset :]]
+
+
 def test_a_stored_file_that_ends_too_soon_is_not_the_proven_one(saved: Any) -> None:
     data = newest(saved).snapshot
     saved.repository.files[data.id] = saved.repository.files[data.id][:-1]

@@ -55,6 +55,9 @@ from hasteward.ports.context import EngineContext, Reporter, RestoreOptions, Res
 from hasteward.ports.lineage import Lineage
 from hasteward.ports.repository import Repository
 
+#: So much of the dump stays in memory, because a plan reads roles, privileges and small databases too.
+_HEAD_BYTES = 16 * 1024 * 1024
+
 
 @dataclass(frozen=True, slots=True)
 class RestoreParameters:
@@ -411,9 +414,8 @@ class _RestoreRun:
                 stall = self.context.tuning.stall_seconds
                 chunks = stack.enter_context(repository.read(snapshot.id, snapshot.path, stall_seconds=stall))
             source_type = StoredTree if snapshot.is_tree else StoredSections
-            yield source_type(
-                self.context, repository, snapshot, partial(self._checked_manifest, entry), chunks
-            )
+            manifest = partial(self._checked_manifest, entry)
+            yield source_type(self.context, repository, snapshot, manifest, chunks, head_bytes=_HEAD_BYTES)
 
     def _checked_manifest(self, entry: SnapshotEntry) -> Manifest:
         """Read the manifest, and check that the snapshot has the right format and the requested data."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 from collections.abc import Callable, Collection, Generator, Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack
+from itertools import chain
 from typing import cast
 
 from hasteward.domain.errors import InvalidInput, Unproven
@@ -100,16 +101,21 @@ class StoredSections:
         snapshot: Snapshot,
         manifest: Callable[[], Manifest],
         begun: Iterator[memoryview] | None = None,
+        *,
+        head_bytes: int = 0,
     ) -> None:
         """Prepare to read `snapshot`; nothing is read yet.
 
         `manifest` is called on first use to load the manifest. `begun` is a stream of the snapshot's data
-        that the caller has already opened; the first `read` uses it instead of starting restic.
+        that the caller has already opened; `read` uses it instead of starting restic. Its first `head_bytes`
+        stay in memory for further reads, until a read goes beyond them.
         """
         self._context = context
         self._repository = repository
         self._snapshot = snapshot
         self._opened_stream = begun
+        self._head_bytes = head_bytes
+        self._head: list[memoryview] = []
         self._load_manifest = manifest
 
     @property
@@ -132,8 +138,7 @@ class StoredSections:
             raise InvalidInput(f"snapshot {self._snapshot.short_id} has no section {', '.join(missing)}")
         wanted = [section for section in self.manifest.sections if section.key in keys]
         with ExitStack() as stack:
-            chunks = self._opened_stream
-            self._opened_stream = None
+            chunks = self._opened_up_to(max((each.offset + each.length for each in wanted), default=0))
             if chunks is None:
                 stall = self._context.tuning.stall_seconds
                 begin = self._repository.read(self._snapshot.id, self._snapshot.path, stall_seconds=stall)
@@ -144,6 +149,20 @@ class StoredSections:
                 yield section, _CheckedSection(cursor, section)
                 if cursor.position != section.offset + section.length:
                     raise Unproven(f"section {section.key} was not read to its end", code="proof.short")
+
+    def _opened_up_to(self, end: int) -> Iterator[memoryview] | None:
+        """Return at least the first `end` bytes of the opened stream; None if it is missing or used up."""
+        stream = self._opened_stream
+        if stream is None:
+            return None
+        if end > self._head_bytes:
+            head, self._head, self._opened_stream = self._head, [], None
+            return chain(head, stream)
+        missing = end - sum(map(len, self._head))
+        while missing > 0 and (chunk := next(stream, None)) is not None:
+            self._head.append(memoryview(bytes(chunk)))
+            missing -= len(chunk)
+        return iter(self._head)
 
 
 class StoredTree(StoredSections):
