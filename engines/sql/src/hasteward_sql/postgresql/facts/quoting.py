@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final
 
 from hasteward import InvalidInput
@@ -70,6 +71,14 @@ def connect(database: str, *, user: str = "") -> str:
     if user:
         parameters += f" user={_parameter_value(user)}"
     return f"\\connect -reuse-previous=on {identifier(parameters)}"
+
+
+def in_one_request(statements: Iterable[str]) -> str:
+    r"""Return a psql script that sends SQL `statements`, each ending with a semicolon, in one round trip.
+
+    They form one transaction, unless they begin and commit their own.
+    """
+    return "\\;\n".join(statement.rstrip().removesuffix(";") for statement in statements) + ";"
 
 
 def setting_items(value: str) -> list[str]:

@@ -53,7 +53,6 @@ from hasteward_sql.postgresql.restore.server.swap import (
     wait_for_standbys,
     was_swapped,
 )
-from hasteward_sql.postgresql.restore.table.run import restore_table
 
 
 def restore_snapshot(
@@ -75,6 +74,8 @@ def restore_snapshot(
     require_free(context, destination.login, server.holders)
     context = with_unique_job(context, server)
     if options.table:
+        from hasteward_sql.postgresql.restore.table.run import restore_table
+
         return restore_table(
             context, destination, server, source, options, notes_for=notes_for, check_capacity=check_capacity
         )

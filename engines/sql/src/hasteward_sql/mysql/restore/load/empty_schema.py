@@ -69,10 +69,10 @@ def marked_sql(context: EngineContext, schemas: Mapping[str, Schema], name: str,
     check_empty(schemas, [name])
     existing = schemas.get(name)
     statements = [f"{'ALTER' if existing else 'CREATE'} DATABASE {identifier(name)} {options}", use(name)]
-    if existing is None or not existing.loading:
-        statements += [create_marker_sql(name), set_mark_sql(name, "made", b"0" if existing else b"1")]
-    statements += origin_sql(context, name, name)
-    return statements
+    if existing and existing.loading:
+        return statements + origin_sql(context, name, name)
+    made = "0" if existing else "1"
+    return [*statements, create_marker_sql(name), *origin_sql(context, name, name, made=made)]
 
 
 def publish(

@@ -46,7 +46,7 @@ from hasteward_sql.postgresql.facts.excluded_rows import not_valid, on_partition
 from hasteward_sql.postgresql.facts.money import read_as_dumped
 from hasteward_sql.postgresql.facts.obstacles import beyond_load_role
 from hasteward_sql.postgresql.facts.ownership import normalized_rights
-from hasteward_sql.postgresql.facts.quoting import connect
+from hasteward_sql.postgresql.facts.quoting import connect, in_one_request
 from hasteward_sql.postgresql.facts.statements import Edit, RowEdits, all_row_edits, edited
 from hasteward_sql.postgresql.facts.table.links import links_in
 from hasteward_sql.postgresql.facts.upgrade import Upgrade, lost_privileges
@@ -425,7 +425,7 @@ class DatabaseLoader:
             statements = role.prepare(
                 item, self._tablespaces, rows=rows, disable_file_fdw=disables_file_fdw(destination, item)
             )
-        return in_database(destination.login, item.loaded_as, statements)
+        return in_database(destination.login, item.loaded_as, [in_one_request(statements)])
 
     def choose_login(self) -> None:
         """Set up the login of the loading role. The first loader finds a host that works, for all loaders."""
@@ -596,7 +596,7 @@ class DatabaseLoader:
                 self._context.reporter.emit(Warned("restore.check", text))
         self._analyse()
         # The triggers go first, because they would fire for the owner and the privileges of each object.
-        script = "\n".join([*drop_triggers(), ""])
+        script = f"{in_one_request(drop_triggers())}\n"
         if self.has_findings:
             # This takes back the loading role's privileges on foreign-data wrappers.
             script += WRAPPERS_BACK

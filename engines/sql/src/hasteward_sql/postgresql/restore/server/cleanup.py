@@ -7,7 +7,7 @@ proves that it holds only what the restore has put there.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 
 from hasteward import EngineContext, HastewardError, RunFailed, StepDone, Warned
@@ -29,7 +29,7 @@ from hasteward_sql.postgresql.restore.server.kept_writes import database_was_wri
 from hasteward_sql.postgresql.restore.server.load_role import LoadRole, drop_role
 from hasteward_sql.postgresql.restore.server.lock import LockedServer
 from hasteward_sql.postgresql.restore.server.survey import find_leftovers, load_roles, survey_server
-from hasteward_sql.postgresql.restore.server.swap import drop_database, run_as_superuser
+from hasteward_sql.postgresql.restore.server.swap import drop_database, drop_database_sql, run_as_superuser
 
 #: For each role, a digest of everything that a person could change, and of whether it is logged in.
 _ROLE_STATES = """
@@ -146,6 +146,13 @@ def drop_load_roles(locked: LockedServer, databases: Iterable[LiveDatabase]) -> 
 def drop_replaced(locked: LockedServer, items: Iterable[DatabaseRestore]) -> tuple[str, ...]:
     """Drop the databases that `items` have replaced; returns those that could not be dropped."""
     replaced = {item.old_name: item.live for item in items if item.live}
+    if len(replaced) > 1:
+        # If this fails, each is tried by itself, to name those that stay.
+        with suppress(HastewardError):
+            script = "".join(drop_database_sql(locked.destination.login, name) for name in replaced)
+            locked.script(script, "dropping the replaced databases")
+            drop_load_roles(locked, replaced.values())
+            return ()
     stayed = list(replaced)
     for name, database in replaced.items():
         try:

@@ -102,6 +102,17 @@ def run_as_superuser(
     )
 
 
+def drop_database_sql(login: Login, name: str) -> str:
+    """Return the script of `drop_database`. A user's name raises ValueError."""
+    if not name.startswith((NEW_PREFIX, OLD_PREFIX)) and name not in TEST_DATABASE.values():
+        raise ValueError(f"{name} is a user's name")
+    drop = f"DROP DATABASE IF EXISTS {identifier(name)}"
+    if login.major and login.major < _DROP_FORCE_FROM:
+        sessions = f"FROM pg_stat_activity WHERE datname = {literal(name)} AND usesysid IS NOT NULL"
+        return f"SELECT pg_terminate_backend(pid) {sessions};\n{drop};\n"
+    return f"{drop} WITH (FORCE);\n"
+
+
 def drop_database(
     context: EngineContext, login: Login, name: str, settings: Sequence[str] = SETTINGS
 ) -> None:
@@ -109,14 +120,8 @@ def drop_database(
 
     If the server says that it is in use, its subscriptions are dropped and the drop is tried again.
     """
-    if not name.startswith((NEW_PREFIX, OLD_PREFIX)) and name not in TEST_DATABASE.values():
-        raise ValueError(f"{name} is a user's name")
     what = f"dropping {name}"
-    script = f"DROP DATABASE IF EXISTS {identifier(name)} WITH (FORCE);\n"
-    if login.major and login.major < _DROP_FORCE_FROM:
-        sessions = f"FROM pg_stat_activity WHERE datname = {literal(name)} AND usesysid IS NOT NULL"
-        script = f"SELECT pg_terminate_backend(pid) {sessions};\n"
-        script += f"DROP DATABASE IF EXISTS {identifier(name)};\n"
+    script = drop_database_sql(login, name)
     try:
         run_as_superuser(context, login, script, what, settings=settings)
     except RunFailed as error:
