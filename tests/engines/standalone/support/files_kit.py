@@ -22,6 +22,16 @@ from tests.engines.standalone.support import standalone_kit
 
 #: for hasteward, whatever is behind an unknown prefix is another machine
 ELSEWHERE = standalone_kit.HostRef(("nice", "-n", "0"))
+_SPLIT_MV = """[ "$2" = -- ] || { before "$@"; exec mv "$@"; }
+flag=$1 status=0
+shift 2
+for into; do :; done
+while [ $# -gt 1 ]; do
+  before "$flag" -- "$1" "$into"
+  mv "$flag" -- "$1" "$into" || status=1
+  shift
+done
+exit $status"""
 
 
 @pytest.fixture
@@ -81,9 +91,13 @@ def warned(keeper: Any, code: str) -> list[str]:
 
 
 def with_tool(tmp_path: Path, name: str, script: str) -> Any:
-    """The local host, with one program wrapped in a script."""
+    """The local host, with one program wrapped in a script.
+
+    An mv of several entries becomes one for each, so that the script can act between two renames.
+    """
     tools = Path(tempfile.mkdtemp(dir=tmp_path))
-    (tools / name).write_text(f'#!/bin/sh\nPATH=${{PATH#*:}}\n{script}\nexec {name} "$@"\n')
+    body = f"before() {{\n{script}\n}}\n{_SPLIT_MV}" if name == "mv" else f'{script}\nexec {name} "$@"'
+    (tools / name).write_text(f"#!/bin/sh\nPATH=${{PATH#*:}}\n{body}\n")
     (tools / name).chmod(0o755)
     return standalone_kit.HostRef(("sh", "-c", f'PATH={tools}:$PATH; exec "$@"', "sh"))
 

@@ -144,7 +144,8 @@ def test_runs_of_one_second_are_undone_in_their_order(streamed: Any, both: tuple
 def test_a_swap_that_fails_takes_the_earlier_ones_back(
     streamed: Any, both: tuple[Path, Path], tmp_path: Path
 ) -> None:
-    full = with_tool(tmp_path, "mv", "case $PWD:$1:$3 in */second:-f:.hasteward-*/sub) exit 1 ;; esac")
+    script = "case $PWD:$3 in */second:.hasteward-*/sub) ! grep -q ^in .hasteward-swap || exit 1 ;; esac"
+    full = with_tool(tmp_path, "mv", script)
     for command, before, after in ((streamed.restore, LIVE, SAVED), (streamed.undo, SAVED, LIVE)):
         streamed.via = full
         with pytest.raises(RunFailed, match="was reverted"):
@@ -190,8 +191,11 @@ def test_what_is_written_after_a_kill_is_never_overwritten(
     assert (texts(site), Path(folder, "one").read_text()) == (LIVE, "by hand")
 
 
-def test_a_file_that_is_made_during_the_swap_is_kept(keeper: Any, site: Path, tmp_path: Path) -> None:
-    keeper.via = with_tool(tmp_path, "mv", '[ "$3" != ./sub ] || printf again >one')
+@pytest.mark.parametrize("moment", ["-f:./sub", "-n:.hasteward-new-*/one"], ids=["out", "in"])
+def test_a_file_that_is_made_during_the_swap_is_kept(
+    keeper: Any, site: Path, tmp_path: Path, moment: str
+) -> None:
+    keeper.via = with_tool(tmp_path, "mv", f"case $1:$3 in {moment}) printf again >one ;; esac")
 
     (folder,) = keeper.restore().outcome.kept
 
@@ -344,21 +348,23 @@ def test_a_volume_with_a_repository_is_not_entered(keeper: Any, site: Path) -> N
 
 @pytest.mark.long
 @pytest.mark.timeout(900)
+@pytest.mark.parametrize("exclude", [(), ("cache",)], ids=["whole", "listed"])
 @pytest.mark.parametrize("command", ["restore", "undo"])
 def test_an_undo_follows_a_kill_at_every_rename(
-    keeper: Any, site: Path, tmp_path: Path, command: str
+    keeper: Any, site: Path, tmp_path: Path, command: str, exclude: tuple[str, ...]
 ) -> None:
     calls = tmp_path / "calls"
+    database = {"app.db": "SQLite format 3", "app.db-wal": "commits"}
     for at in itertools.count(1):
         shutil.rmtree(site)
-        write(site, live := LIVE | {"sub/cache": "live"})
+        write(site, live := LIVE | database | {"sub/cache": "live", "sub/three": "live"})
         if command == "undo":
-            keeper.restore(exclude_path=("cache",))
+            keeper.restore(exclude_path=exclude)
         calls.write_text("")
         script = f"echo >>{calls}; [ $(wc -l <{calls}) != {at} ] || {{ kill -KILL $PPID; exit; }}"
         keeper.via = with_tool(tmp_path, "mv", script)
         with contextlib.suppress(RunFailed):
-            getattr(keeper, command)(exclude_path=("cache",))
+            getattr(keeper, command)(exclude_path=exclude)
             break
         keeper.via = ELSEWHERE
 

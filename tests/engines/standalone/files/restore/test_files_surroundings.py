@@ -97,7 +97,10 @@ def test_read_only_directories_are_moved_and_deleted(keeper: Any, data: Path) ->
 
 @pytest.mark.parametrize("stop", ["u-w*hasteward-old*", "u+w*hasteward-new*"])
 def test_a_directory_is_read_only_again_after_an_interrupted_move(keeper: Any, data: Path, stop: str) -> None:
-    (data / "modules").chmod(0o555)
+    for name in ("modules", "second\n"):
+        (data / name).mkdir(exist_ok=True)
+        os.chown(data / name, USER, USER)
+        (data / name).chmod(0o555)
     saved = picture(data)
     keeper.backup()
     dying = data.parent / "chmod"

@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
-from hasteward import EngineContext, Place, RunFailed, capture
+from hasteward import Captured, EngineContext, Place, RunFailed, capture
 from hasteward_standalone.files.collect.scripts import as_fed, changing_argv, reading_argv
 
 #: prefix of all names that hasteward creates in a saved directory
@@ -29,6 +29,18 @@ NEXT_PATH = r"""next_path() {
   IFS= read -r p || return
   case $p in *\\*) p=$(printf '%b/' "$p") p=${p%/} ;; esac
 }
+"""
+#: For scripts: `queue` collects arguments, so that one program serves many files, and `dequeue` runs a
+#: command with them. xargs is missing from some images, and does not wait for its child when terminated.
+#: Linux takes at least 128 KiB of arguments. In the C locale, bash counts bytes too.
+QUEUE = r"""LC_ALL=C words= queued=0 bytes=0
+queue() {
+  queued=$((queued + 1)) bytes=$((bytes + ${#1} + 9))
+  eval "word$queued=\$1"
+  words="$words \"\$word$queued\""
+}
+full() { [ "$bytes" -gt 100000 ]; }
+dequeue() { [ -z "$words" ] || eval "words= queued=0 bytes=0; \"\$@\" $words"; }
 """
 #: Defines the shell function `wipe`, which deletes a folder. It is needed because
 #: rm would empty a mounted volume, and only root can delete what is in a read-only directory
@@ -104,6 +116,12 @@ def filter_paths(
         )
 
 
+def feed_paths(context: EngineContext, where: Place, script: str, paths: Iterable[str]) -> Captured:
+    """Run a read-only script that takes any number of `paths` from its input, with `next_path`."""
+    lines = (re.sub(r"[\x00-\x1f\\]", lambda match: f"\\0{ord(match[0]):03o}", path) for path in paths)
+    return capture(context, where, reading_argv(NEXT_PATH + script), feed=as_fed("\n".join(lines)))
+
+
 def ask_about_paths(context: EngineContext, where: Place, code: str, paths: Sequence[str]) -> list[str]:
     """Run the shell `code` with each of the absolute `paths` in $p, and return what it prints for each.
 
@@ -111,9 +129,8 @@ def ask_about_paths(context: EngineContext, where: Place, code: str, paths: Sequ
     """
     if not paths:
         return []
-    script = f"{NEXT_PATH}while next_path; do {{ {code}\n}} </dev/null 2>/dev/null; printf '\\0'; done"
-    lines = (re.sub(r"[\x00-\x1f\\]", lambda match: f"\\0{ord(match[0]):03o}", path) for path in paths)
-    answer = capture(context, where, reading_argv(script), feed=as_fed("\n".join(lines)))
+    script = f"while next_path; do {{ {code}\n}} </dev/null 2>/dev/null; printf '\\0'; done"
+    answer = feed_paths(context, where, script, paths)
     *answers, _ = answer.stdout.decode("utf-8", "surrogateescape").split("\0")
     if len(answers) != len(paths):
         raise RunFailed(f"{paths[0]} in {where} cannot be read: {answer.stderr.strip()}", code="files.unread")

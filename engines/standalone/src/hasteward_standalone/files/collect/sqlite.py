@@ -10,17 +10,17 @@ Where the owner cannot reach it, as in Docker's volumes, it runs as root, and th
 
 from __future__ import annotations
 
+import json
 import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from hasteward import EngineContext, Place, RunFailed, capture
 from hasteward_standalone.collect.location import is_here
-from hasteward_standalone.files.collect.shell import ask_about_paths, filter_paths
+from hasteward_standalone.files.collect.shell import QUEUE, feed_paths, filter_paths
 
 #: the size of every database is a multiple of this
 _PAGE = 512
-_AT_ONCE = 500
 # shellcheck disable=SC2046  # splitting removes the padding of od
 #: how a database, a WAL and a hot journal begin; a file that cannot be read may be one
 _MAGIC = """for f in "./$p" "./$p-wal" "./$p-journal"; do
@@ -30,9 +30,9 @@ _MAGIC = """for f in "./$p" "./$p-wal" "./$p-journal"; do
   esac
 done
 exit 1"""
-_AMONG = r"""import os, sys
+_AMONG = r"""import json, os, sys
 os.chdir(sys.argv[1])
-for number, name in enumerate(sys.argv[2:]):
+for number, name in enumerate(json.load(sys.stdin)):
     try:
         with open(os.open(name, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK), "rb", 0) as file:
             if file.read(16) == b"SQLite format 3\0":
@@ -40,7 +40,14 @@ for number, name in enumerate(sys.argv[2:]):
     except OSError:
         pass
 """
-_HEADER = "SQLite format 3"
+_HEADER = b"SQLite format 3"
+#: Prints the first bytes of each file, with nothing between them; zeros for a file that has none to read.
+_HEADS = f"""{QUEUE}heads() {{ head -q -c {len(_HEADER)} -- "$@" 2>/dev/null || :; }}
+while next_path; do
+  if [ -f "$p" ] && [ -r "$p" ] && [ -s "$p" ]; then queue "$p"; else queue /dev/zero; fi
+  ! full || dequeue heads
+done
+dequeue heads"""
 _HEADER_BYTES = 100
 #: The user changes after the imports, because the owner may not be able to read this Python. With a path in
 #: place of the URI, it only tests whether the owner reaches that file, and the directory `copy`.
@@ -156,12 +163,13 @@ def databases_among(context: EngineContext, where: Place, folder: str, paths: Se
     A child process opens the files. Closing a file drops all of a process's locks on it, and hasteward may
     run inside an application that uses the database.
     """
-    for start in range(0, len(paths), _AT_ONCE):
-        batch = paths[start : start + _AT_ONCE]
-        answer = capture(context, where, [sys.executable, "-I", "-S", "-c", _AMONG, folder, *batch])
-        if answer.exit_status != 0:
-            raise RunFailed(f"{folder} cannot be read: {answer.stderr.strip()}", code="files.unread")
-        yield from (batch[int(number)] for number in answer.stdout.split())
+    if not paths:
+        return
+    argv = [sys.executable, "-I", "-S", "-c", _AMONG, folder]
+    answer = capture(context, where, argv, feed=json.dumps(paths))
+    if answer.exit_status != 0:
+        raise RunFailed(f"{folder} cannot be read: {answer.stderr.strip()}", code="files.unread")
+    yield from (paths[int(number)] for number in answer.stdout.split())
 
 
 def recognize_databases(
@@ -178,9 +186,21 @@ def remote_databases_among(
     context: EngineContext, where: Place, folder: str, paths: Sequence[str]
 ) -> list[str]:
     """Return the `paths` in a directory of another machine or a container that are SQLite databases."""
-    code = f'[ "$(head -c {len(_HEADER)} "$p")" != "{_HEADER}" ] || printf yes'
-    answers = ask_about_paths(context, where, code, [f"{folder}/{path}" for path in paths])
-    return [path for path, answer in zip(paths, answers, strict=True) if answer]
+    if not paths:
+        return []
+    answer = feed_paths(context, where, _HEADS, [f"{folder}/{path}" for path in paths])
+    if answer.exit_status != 0:
+        raise RunFailed(f"{folder} in {where} cannot be read: {answer.stderr.strip()}", code="files.unread")
+    heads = answer.stdout
+    length = len(_HEADER)
+    if len(heads) == length * len(paths):
+        return [path for number, path in enumerate(paths) if heads.startswith(_HEADER, number * length)]
+    # A file has vanished or shrunk this very moment, and the answer does not say which.
+    if len(paths) == 1 or not heads:
+        return []
+    half = len(paths) // 2
+    first = remote_databases_among(context, where, folder, paths[:half])
+    return first + remote_databases_among(context, where, folder, paths[half:])
 
 
 def copy_command(where: Place, path: str) -> list[str]:

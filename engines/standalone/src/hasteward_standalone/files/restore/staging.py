@@ -29,6 +29,7 @@ from hasteward_standalone.files.collect.shell import (
     NEW_PREFIX,
     NEXT_PATH,
     PREFIX,
+    QUEUE,
     WIPE,
     path_lines,
     run_restore_command,
@@ -90,7 +91,22 @@ touch -r "$d" $t.d && touch -r "$f" $t.f && opened "$f" fill &&
   rm $t.f $t.d
 """
 )
-_DROP = WIPE + NEXT_PATH + _OPENED + 'while next_path; do p=$1/$p; opened "${p%/*}" wipe "$p" || exit; done'
+#: Deletes the paths on its input from the folder $1. Only read-only directories take a program each.
+_DROP = (
+    WIPE
+    + NEXT_PATH
+    + QUEUE
+    + _OPENED
+    + """drop() { rm -rf -- "$@" 2>/dev/null || for e; do wipe "$e" || return; done; }
+unmounted "$1" || exit
+while next_path; do
+  p=$1/$p
+  if [ -w "${p%/*}" ]; then queue "$p"; else opened "${p%/*}" wipe "$p" || exit; fi
+  ! full || dequeue drop || exit
+done
+dequeue drop
+"""
+)
 
 
 @dataclass(frozen=True, slots=True)

@@ -39,6 +39,7 @@ from hasteward_standalone.files.collect.mounts import DirectoryPart
 from hasteward_standalone.files.collect.scripts import changing_argv
 from hasteward_standalone.files.collect.shell import (
     NEXT_PATH,
+    QUEUE,
     WIPE,
     path_lines,
     paths_in,
@@ -74,10 +75,11 @@ _MISSING = f"""{_COUNT}read -r kept 2>/dev/null <"$1/.hasteward-count"
 case $kept in '' | *[!0-9]*) echo 0 ;; *) echo $((kept - $(count "$1"))) ;; esac"""
 # The marker says "out" before the first old entry moves and "in" after the last one, so it tells where every
 # entry belongs. A move is a rename on one volume and is atomic. Prints what the user has to be told.
+# The live directory is incomplete meanwhile, so `move` only queues, and one mv serves many entries.
 # shellcheck disable=SC2086  # $x and $c are lists of options
 _MOVES = r"""
 cd -- "$1" || exit 9
-stay=/
+stay=/ into=
 there() { [ -e "$1" ] || [ -L "$1" ]; }
 folder() { [ -d "$1" ] && [ ! -L "$1" ]; }
 database() { [ -f "$1" ] && [ "$(trap : TERM; head -c 15 "$1" | tr -d '\000')" = 'SQLite format 3' ]; }
@@ -94,49 +96,75 @@ adopt() { # FOLDER: only its owner and root may change the directory itself
   if [ -d "$1/.hasteward-own" ]; then own "$1/.hasteward-own" .; else own "$1" .; fi || return
   share . || :
 }
-close() { # make the directory that `move` has opened read-only again, whether it has moved or not
+change_opened() { # MODE: of the directories in .hasteward-open, whether they have moved or not
+  { read -r here yonder; names=$(cat)/; } <.hasteward-open
+  while case $names in ?*//*) ;; *) false ;; esac; do
+    name=${names%%//*} names=${names#*//} at=$here
+    [ -d "$at/$name" ] || at=$yonder
+    ! folder "$at/$name" || queue "$at/$name"
+    ! full || dequeue chmod "$1" -- || return
+  done
+  dequeue chmod "$1" --
+}
+open() { # ENTRY...: make read-only directories writable, because a move rewrites their ".."
+  names=
+  for e; do ! folder "$e" || [ -w "$e" ] || [ ! -O "$e" ] || names=$names${e#"$origin"/}//; done
+  [ -n "$names" ] || return 0
+  printf '%s %s\n%s' "$origin" "$goal" "${names%/}" >.hasteward-open && flush && change_opened u+w
+}
+close() {
   [ -e .hasteward-open ] || return 0
-  { read -r here yonder; name=$(cat); } <.hasteward-open
-  case $name in ?*/)
-    [ -d "$here/$name" ] || here=$yonder
-    ! folder "$here/${name%/}" || chmod u-w -- "$here/$name" || exit 5 ;;
-  esac
+  change_opened u-w || exit 5
   rm -f .hasteward-open
 }
-move() { # FROM TO PATH [FLAG]
-  e=$1/$3 to=$2/$3
-  [ -d "${to%/*}" ] || mkdir -p -- "${to%/*}" || return
-  if folder "$e" && [ ! -w "$e" ] && [ -O "$e" ]; then # a move rewrites its ".."
-    printf '%s %s\n%s/' "$1" "$2" "$3" >.hasteward-open && flush && chmod u+w -- "$e" || { close; return 1; }
-  fi
-  mv "${4:--f}" -- "$e" "${to%/*}"/ || ! there "$e" || { close; return 1; }
+settled() { # ENTRY...: whether each has left or vanished, or was not to replace what is in its way
+  for e; do ! there "$e" || { [ "$flag" = -n ] && there "$into/${e##*/}"; } || return; done
+}
+deliver() { # ENTRY...
+  [ -d "$into" ] || mkdir -p -- "$into" || return
+  open "$@" && { mv "$flag" -- "$@" "$into"/ || settled "$@"; } || { close; return 1; }
   close
 }
-move_in() { # a program may have made it again since it was moved out
+drain() { dequeue deliver; }
+move() { # FROM TO PATH [FLAG]: before FROM or FLAG changes, the caller drains
+  to=$2/$3
+  [ "${to%/*}" = "$into" ] && ! full || drain || return
+  origin=$1 goal=$2 into=${to%/*} flag=${4:--f}
+  queue "$1/$3"
+}
+move_over() { # what a program has made since the entries were moved out is set aside
   if there "$2/$3"; then
-    move "$2" "$old/.hasteward-since" "$3" || return
+    move "$2" "$old/.hasteward-since" "$3" && drain || return
     printf '%s was made during the swap, and is kept in %s\n' "$3" "$old/.hasteward-since"
   fi
-  move "$@"
+  move "$@" && drain
 }
 move_if_free() { # replaces nothing, follows no link, and puts no log beside another database
-  case $3 in *-wal | *-shm | *-journal) ! database "$1/${3%-*}" || return 0 ;; esac
   up=./$3
   while up=${up%/*}; [ "$up" != . ]; do ! there "$2/$up" || folder "$2/$up" || return 0; done
-  there "$2/$3" || move "$@" -n || there "$2/$3"
+  ! there "$2/$3" || return 0
+  case $3 in *-wal | *-shm | *-journal)
+    if [ -f "$1/${3%-*}" ] || [ -f "$2/${3%-*}" ]; then # it follows its database at once, or stays with it
+      drain && { database "$1/${3%-*}" || { move "$@" -n && drain; }; }
+      return
+    fi ;;
+  esac
+  move "$@" -n
 }
 each() { # ACTION FROM TO: for the listed paths, or without a list for every entry except hasteward's own
   list=$old/.hasteward-paths
   [ -d "$old" ] || list=$from/.hasteward-paths
   if [ -f "$list" ]; then
     while next_path; do ! there "$2/$p" || "$@" "$p" || return; done <"$list"
-    return 0
+  else
+    for entry in "$2"/* "$2"/.[!.]* "$2"/..?*; do
+      p=${entry#"$2"/}
+      case $p in .hasteward-*) continue ;; esac
+      case $stay in *"/$p/"*) continue ;; esac
+      ! there "$entry" || "$@" "$p" || return
+    done
   fi
-  for entry in "$2"/* "$2"/.[!.]* "$2"/..?*; do
-    case ${entry##*/} in .hasteward-*) continue ;; esac
-    case $stay in *"/${entry##*/}/"*) continue ;; esac
-    ! there "$entry" || "$@" "${entry##*/}" || return
-  done
+  drain
 }
 line() { # as `next_path` reads it; a database with its sidecars
   for end in '' -wal -shm -journal; do
@@ -217,7 +245,7 @@ say out && { [ -z "$6" ] || store . "$6"; } && each move . "$old" && say in || {
 if [ -f "$from/.hasteward-own" ]; then
   case $(stat -c %a "$from") in *00) chmod go= . ;; *0) chmod o= . ;; esac 2>/dev/null
 fi
-if each move_in "$from" . && adopt "$from"; then finish; exit 0; fi
+if each move_if_free "$from" . && each move_over "$from" . && adopt "$from"; then finish; exit 0; fi
 each move_if_free . "$from" && say out || exit 8
 # what was live, if only for a moment, may have been written to
 case $from in .hasteward-new-*) chmod 700 "$from"; mv -- "$from" "$old-failed" ;; esac
@@ -375,7 +403,7 @@ def _run_script(context: EngineContext, where: Place, script: str, *words: str) 
     """
     context.check_lease()
     # shellcheck shell=sh
-    feed = f"{{\n{SHELL}{WIPE}{NEXT_PATH}{STORE}{_COUNT}{_MOVES}{script}}}"
+    feed = f"{{\n{SHELL}{WIPE}{NEXT_PATH}{QUEUE}{STORE}{_COUNT}{_MOVES}{script}}}"
     return capture(context, where, changing_argv('eval "$(cat)"; exit 9', *words), feed=feed)
 
 
