@@ -17,6 +17,7 @@ from hasteward.domain.snapshots.log_pieces import (
     BreakRecord,
     ChainBase,
     ChainId,
+    EarlierRange,
     LogPiece,
     LogPosition,
     LogRange,
@@ -75,6 +76,15 @@ def test_the_tags_of_a_piece_and_of_a_break_keep_their_meaning() -> None:
     )
     assert f"logs={chain.last.tag}" == PIECE[-2]
     assert f"logs={found.record.tag}" == f"{BREAK[-1]}&continued=1"
+
+
+def test_the_tags_of_a_piece_with_several_files_keep_their_meaning() -> None:
+    earlier = "eJyLjlbKyU_XMwABQyUdBWMjCx0FMxBhamqmo6CUCBSrVspWslJQKlOqjY0FAApICv8%3D"
+    tags = [tag.replace("&offset=300", f"&first_offset=0&earlier={earlier}") for tag in PIECE]
+    (chain,) = log_chains([Snapshot("id", TIME, "", SnapshotTags.parse(tags), "")])
+
+    assert chain.last.earlier == (EarlierRange(LogRange("log.000001", 328, 628, "a", {"k": "v"}), 556),)
+    assert (chain.offset_of(LogPosition("log.000002", 4)), chain.last.end_offset) == (300, 1196)
 
 
 @pytest.mark.servers

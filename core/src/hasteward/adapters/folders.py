@@ -3,12 +3,39 @@
 from __future__ import annotations
 
 import os
+import shutil
 import tempfile
 from collections.abc import Mapping
 from pathlib import Path
+from typing import NamedTuple
 
 from hasteward.adapters.xdg import xdg_path
 from hasteward.domain.errors import DependencyError
+
+
+class SpareSpace(NamedTuple):
+    """A `folder` for temporary files that only save time, and the `size` that they may take."""
+
+    folder: str
+    size: int
+
+
+def spare_space() -> SpareSpace:
+    """Return an eighth of the free space in TMPDIR or /var/tmp, which a database may need too.
+
+    A folder that is in memory, or cannot be written, has nothing to spare.
+    """
+    folder = os.environ.get("TMPDIR") or "/var/tmp"  # noqa: S108 (for unnamed files)
+    try:
+        with tempfile.TemporaryFile(dir=folder) as probe:
+            device = os.fstat(probe.fileno()).st_dev
+        mounts = Path("/proc/self/mountinfo").read_bytes().splitlines()
+        free = shutil.disk_usage(folder).free
+    except OSError:
+        return SpareSpace(folder, 0)
+    number = b"%d:%d" % (os.major(device), os.minor(device))
+    is_in_memory = any(mount.split()[2] == number and b" - tmpfs " in mount for mount in mounts)
+    return SpareSpace(folder, 0 if is_in_memory else free // 8)
 
 
 def lock_folder(environment: Mapping[str, str]) -> Path:

@@ -55,7 +55,8 @@ class LogSource(Protocol):
 
         The range MUST end at the file's size, or have at least `limit` bytes and not many more. It may be
         empty. The offset 0 means the beginning of a file. `last` is the range that was saved last, if any;
-        the range may begin at its end if the server no longer has `start`.
+        the range may begin at its end if the server no longer has `start`. Core also reads saved ranges
+        again, each as its own `last`. It may call this in another thread, but never twice at once.
         Raises Refused with the code ``recovery.log_broken`` if the log is damaged or lacks a change, and
         another error if it may only be slow.
         """

@@ -50,7 +50,7 @@ def lose_backup(site: LoggedToy) -> None:
 
 def lose_piece(site: LoggedToy) -> None:
     site.logs.write(6)
-    site.save()
+    site.save(piece_bytes=1)
     site.forget(site.chains[0].pieces[1].snapshot.id)
 
 
@@ -317,7 +317,7 @@ def test_a_break_at_a_lost_piece_names_the_time_and_the_backup_that_can_be_recov
         site.logs.write()
         site.save()
     pieces = site.chains[0].pieces
-    site.forget(*(stored.snapshot.id for stored in pieces if stored.piece.range.file == "log.0001"))
+    site.forget(*(stored.snapshot.id for stored in pieces if stored.piece.start.file == "log.0001"))
 
     broken = site.save().broken
 

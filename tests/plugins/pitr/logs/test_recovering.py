@@ -228,15 +228,15 @@ def test_a_hole_is_not_crossed_and_both_sides_can_be_recovered() -> None:
     site.logs.write(2)
     site.save()
     before_the_hole = site.rows
+    earlier_pieces = site.chains[0].pieces
     site.logs.rotate()
     in_the_hole = site.moment()
     site.logs.write()
     site.back_up()
     site.logs.write()
-    site.save()
-    site.forget(
-        *(stored.snapshot.id for stored in site.chains[0].pieces if stored.piece.range.file == "log.0002")
-    )
+    site.save(piece_bytes=1)
+    later_pieces = (stored for stored in site.chains[0].pieces if stored not in earlier_pieces)
+    site.forget(*(stored.snapshot.id for stored in later_pieces if stored.piece.range.file == "log.0002"))
     assert site.saved_rows() == site.rows
     with pytest.raises(Refused, match="no backup and logs lead"):
         site.saved_rows(in_the_hole)

@@ -223,6 +223,7 @@ def test_the_logs_stop_when_the_job_has_come_to_leave_something_out() -> None:
 def test_a_missing_temporary_folder_is_named(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     site = started()
     site.logs.write()
+    monkeypatch.setenv("TMPDIR", str(tmp_path / "gone"))
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path / "gone"))
     with pytest.raises(DependencyError, match=r"could not be kept in .*gone"):
         site.save()

@@ -136,8 +136,9 @@ class LogChain:
         """The pieces of each log file, each with the furthest position that the file has so far."""
         files: dict[str, list[tuple[int, LogPiece]]] = {}
         for piece, _ in self.pieces:
-            earlier = files.setdefault(piece.range.file, [])
-            earlier.append((max(piece.range.end, earlier[-1][0]) if earlier else piece.range.end, piece))
+            for saved in piece.ranges:
+                earlier = files.setdefault(saved.file, [])
+                earlier.append((max(saved.end, earlier[-1][0]) if earlier else saved.end, piece))
         return files
 
     def offset_of(self, position: LogPosition) -> int | None:
@@ -145,8 +146,8 @@ class LogChain:
         pieces = self._pieces_by_file.get(position.file, [])
         for index in range(bisect_left(pieces, position.offset, key=itemgetter(0)), len(pieces)):
             _, piece = pieces[index]
-            if piece.range.holds(position):
-                return piece.offset + position.offset - piece.range.start
+            if (offset := piece.offset_of(position)) is not None:
+                return offset
         return None
 
     def is_whole_from(self, position: LogPosition) -> bool:
@@ -304,7 +305,7 @@ def _without_superseded(
     superseded = []
     for candidate in sorted(stored, key=progress, reverse=True):
         # An empty piece has the offset of the next file's first, and may alone hold the position of a base.
-        key = (candidate.piece.offset, candidate.piece.range.file, candidate.piece.base.run)
+        key = (candidate.piece.offset, candidate.piece.start.file, candidate.piece.base.run)
         if longest.setdefault(key, candidate) is not candidate:
             superseded.append(candidate.snapshot)
     return tuple(reversed(longest.values())), tuple(superseded)

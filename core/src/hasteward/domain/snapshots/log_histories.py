@@ -35,7 +35,8 @@ class ReachablePart:
         """
         naming = next(stored for stored in self.chain.pieces if stored.piece.base == base)
         pieces = self.part.pieces
-        holding = [index for index, stored in enumerate(pieces) if stored.piece.range.holds(base.position)]
+        offsets = (stored.piece.offset_of(base.position) for stored in pieces)
+        holding = [index for index, offset in enumerate(offsets) if offset is not None]
         # All pieces of an idle log hold the same position, and only the later ones are needed.
         naming_index = pieces.index(naming) if naming in pieces else len(pieces)
         start = max((index for index in holding if index <= naming_index), default=naming_index)

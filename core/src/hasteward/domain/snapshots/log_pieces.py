@@ -1,12 +1,15 @@
 """The stored form of a server's saved logs: pieces, and records of breaks.
 
-A piece is one snapshot with a range of one log file. It has no manifest: all that is known about it is in its
-tags, so that a listing shows whether the logs are complete. Neither kind of snapshot has the tag ``engine``,
-because releases before 0.2.2 would take it for a backup.
+A piece is one snapshot with a range of one log file, or of several that follow one another. It has no
+manifest: all that is known about it is in its tags, so that a listing shows whether the logs are complete.
+Neither kind of snapshot has the tag ``engine``, because releases before 0.2.2 would take it for a backup.
 """
 
 from __future__ import annotations
 
+import json
+import zlib
+from base64 import urlsafe_b64decode, urlsafe_b64encode
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
@@ -66,6 +69,13 @@ class LogRange:
         return self.file == position.file and self.start <= position.offset <= self.end
 
 
+class EarlierRange(NamedTuple):
+    """A range before the last one of its piece, and the `size` of its stored bytes."""
+
+    range: LogRange
+    size: int
+
+
 class ChainId(NamedTuple):
     """The name of a chain: its `number` under the cluster's name, and the `run` of its first backup."""
 
@@ -92,9 +102,9 @@ class ChainBase(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class LogPiece:
-    """A saved range of the log of `member`, which is "" for a single server.
+    """The `earlier` ranges and the last `range` of the log of `member`, which is "" for a single server.
 
-    `offset` counts the chain's bytes before the range. With this piece, the chain has every commit before
+    `offset` counts the chain's bytes before the piece. With this piece, the chain has every commit before
     `until`, by the server's clock. `base` is the newest backup that the chain continued when the piece was
     begun, and `seen` is the run of the newest backup that was examined as a base.
 
@@ -119,11 +129,37 @@ class LogPiece:
     is_partial: bool = False
     swap: LogPosition | None = None
     healed: str = ""
+    earlier: tuple[EarlierRange, ...] = ()
+
+    @property
+    def ranges(self) -> list[LogRange]:
+        """All ranges, in the order of the log. Each but the last reaches the end of its file."""
+        return [*(earlier.range for earlier in self.earlier), self.range]
+
+    @property
+    def start(self) -> LogPosition:
+        """Where the first range begins."""
+        first = self.earlier[0].range if self.earlier else self.range
+        return LogPosition(first.file, first.start)
+
+    @property
+    def length(self) -> int:
+        """The number of bytes of the log."""
+        return sum(earlier.range.length for earlier in self.earlier) + self.range.length
 
     @property
     def end_offset(self) -> int:
         """The number of the chain's bytes up to the end of this piece."""
-        return self.offset + self.range.length
+        return self.offset + self.length
+
+    def offset_of(self, position: LogPosition) -> int | None:
+        """Return the chain's offset of a position in a log file, or None if this piece does not have it."""
+        offset = self.offset
+        for log_range in self.ranges:
+            if log_range.holds(position):
+                return offset + position.offset - log_range.start
+            offset += log_range.length
+        return None
 
     @property
     def tag(self) -> str:
@@ -131,6 +167,8 @@ class LogPiece:
         optional: dict[str, object] = {"healed": self.healed} if self.healed else {}
         if self.swap:
             optional |= {"swap_file": self.swap.file, "swap_offset": self.swap.offset}
+        if self.earlier:
+            optional["earlier"] = _packed(self.earlier)
         return urlencode(
             {
                 "chain": self.chain,
@@ -139,7 +177,8 @@ class LogPiece:
                 "start": self.range.start,
                 "end": self.range.end,
                 "seam": self.range.seam,
-                "offset": self.offset,
+                # Without "offset", earlier releases leave the piece alone, and do not take it for one range.
+                "first_offset" if self.earlier else "offset": self.offset,
                 "until": int(self.until.timestamp()),
                 "base": self.base.run,
                 "base_time": int(self.base.time.timestamp()),
@@ -171,13 +210,14 @@ class LogPiece:
             swap = None
             if "swap_file" in values:
                 swap = LogPosition(values["swap_file"], int(values["swap_offset"]))
+            earlier = _unpacked(values["earlier"]) if "earlier" in values else ()
             return cls(
                 chain=ChainId.parse(values["chain"]),
                 member=values["member"],
                 range=LogRange(
                     values["file"], int(values["start"]), int(values["end"]), values["seam"], details
                 ),
-                offset=int(values["offset"]),
+                offset=int(values["first_offset" if earlier else "offset"]),
                 until=_time(values["until"]),
                 base=ChainBase(values["base"], _time(values["base_time"]), base_position),
                 seen=values["seen"],
@@ -187,8 +227,9 @@ class LogPiece:
                 is_partial=values["partial"] == "1",
                 swap=swap,
                 healed=values.get("healed", ""),
+                earlier=earlier,
             )
-        except KeyError, ValueError, OverflowError, OSError:
+        except KeyError, ValueError, TypeError, OverflowError, OSError, zlib.error:
             return None
 
 
@@ -242,6 +283,20 @@ class BreakRecord:
             )
         except KeyError, ValueError:
             return None
+
+
+def _packed(ranges: tuple[EarlierRange, ...]) -> str:
+    """Encode ranges for a tag. They are compressed, because hundreds of them repeat the same details."""
+    rows = [[each.file, each.start, each.end, size, each.seam, dict(each.details)] for each, size in ranges]
+    return urlsafe_b64encode(zlib.compress(json.dumps(rows).encode())).decode()
+
+
+def _unpacked(text: str) -> tuple[EarlierRange, ...]:
+    rows = json.loads(zlib.decompress(urlsafe_b64decode(text)))
+    return tuple(
+        EarlierRange(LogRange(file, start, end, seam, details), size)
+        for file, start, end, size, seam, details in rows
+    )
 
 
 def _decoded(tag: str) -> dict[str, str]:

@@ -36,6 +36,7 @@ from hasteward_pitr.domain.base_backups import why_base_is_due
 from hasteward_pitr.domain.break_verdict import WayBack, may_lack_dump
 from hasteward_pitr.logs import follow_up
 from hasteward_pitr.logs.bases import FoundBase
+from hasteward_pitr.logs.drafts import LOG_IS_DAMAGED
 from hasteward_pitr.logs.pieces import PIECE_BYTES, PieceWriter, with_evidence
 from hasteward_pitr.logs.shared_disk import space_guard
 from hasteward_pitr.logs.stored import StoredLogs
@@ -48,7 +49,6 @@ from hasteward_pitr.logs.survey import (
     ServerFacts,
 )
 
-_LOG_IS_DAMAGED = "recovery.log_broken"
 _MAX_REASON_BYTES = 300
 #: A run that is on time comes up to this much earlier than a whole period after the last piece was saved.
 _SLACK = timedelta(minutes=1)
@@ -156,8 +156,17 @@ def save_logs(
         schedule=text_tag(options.schedule),
     )
     path = data_path(cluster, "logs")
-    guard = space_guard(repository, survey.source)
-    writer = PieceWriter(context, repository, path, tags, options.piece_bytes, stored.lacks_tables, guard)
+    writer = PieceWriter(
+        context,
+        repository,
+        path,
+        tags,
+        piece_bytes=options.piece_bytes,
+        lacks_tables=stored.lacks_tables,
+        require_space=space_guard(repository, survey.source),
+        # After a base backup, a new file means a failover, and the piece before it may end in a lost tail.
+        joins_files=not stored.has_base_backups,
+    )
     result = _LogRun(engine, context, cluster, options, stored, survey.server, writer, surveyor).perform(
         survey
     )
@@ -221,7 +230,7 @@ class _LogRun:
         try:
             return self._continue(survey)
         except Refused as refusal:
-            if refusal.code != _LOG_IS_DAMAGED:
+            if refusal.code != LOG_IS_DAMAGED:
                 raise
             self.stored.require_whole()
             saved = survey.chain.last.range
@@ -293,7 +302,7 @@ class _LogRun:
         try:
             return self._begin(first)
         except Refused as refusal:
-            if refusal.code != _LOG_IS_DAMAGED:
+            if refusal.code != LOG_IS_DAMAGED:
                 raise
             return None
 

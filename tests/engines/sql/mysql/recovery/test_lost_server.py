@@ -68,8 +68,7 @@ def saved_count(site: LoggedSite) -> int:
     """Return the highest number in the saved logs, as the database's own program reads it."""
     server = site.server
     program = str(server.programs / "mysqlbinlog") if isinstance(server, MySQL) else "mariadb-binlog"
-    for piece in reversed(site.pieces()):  # the last may be of a file that was just opened
-        content = site.restic("dump", piece["id"], piece["paths"][0])
+    for _, content in reversed(site.saved_files()):  # the last may be of a file that was just opened
         text = subprocess.check_output([program, "--no-defaults", "-v", "-"], input=content)
         if numbers := re.findall(rb"(?m)^###   @2=(\d+)", text):
             return max(map(int, numbers))

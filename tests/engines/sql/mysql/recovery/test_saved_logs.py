@@ -67,6 +67,30 @@ def test_an_empty_replacement_gets_the_last_saved_transaction(mysql: bool) -> No
         assert site.numbers() == "1,2,3,4"
 
 
+@pytest.mark.parametrize("mysql", BOTH)
+def test_many_files_cost_as_many_logins_and_starts_of_restic_as_a_few(mysql: bool) -> None:
+    with logged_site(mysql=mysql) as site:
+        starts = site.watch_restic()
+        site.said("backup")
+        site.save_logs()
+
+        def connections() -> int:
+            return int(site.sql("SHOW GLOBAL STATUS LIKE 'Connections'").split()[1])
+
+        def cost_of_saving(numbers: range) -> tuple[int, int]:
+            site.sql("".join(f"INSERT INTO a.t VALUES ({n}, ''); FLUSH BINARY LOGS;" for n in numbers))
+            starts.write_text("")
+            before = connections()
+            site.save_logs()
+            return len(starts.read_text().splitlines()), connections() - before
+
+        assert cost_of_saving(range(2, 5)) == cost_of_saving(range(5, 41))
+        site.replace_server()
+        site.said("restore", "--at", "latest", "--yes")
+        assert site.numbers() == ",".join(map(str, range(1, 41)))
+        assert len(re.findall(r"dump .*/logs\b", starts.read_text())) == 1
+
+
 def test_moments_and_changes_come_from_the_repository_after_a_purge_and_without_a_server(
     site: LoggedSite,
 ) -> None:

@@ -82,7 +82,7 @@ def test_a_restart_continues_the_chain_and_a_crash_also_asks_for_a_backup(mysql:
         insert(site, 2)
         assert logs_data(site, "--restart-chain") | {"until": ""} == {
             "until": "",
-            "pieces": 2,
+            "pieces": 1,
             "broken": None,
             "hasCrashed": False,
             "backup": "",
@@ -198,12 +198,12 @@ def test_a_piece_that_the_repository_has_lost_is_a_break_and_is_not_crossed(site
     moment()  # Saved logs cover whole seconds, so the row's second must be over.
     site.save_logs()
     before_the_hole = moment()
-    site.sql("FLUSH BINARY LOGS")
-    insert(site, 3)
-    site.sql("FLUSH BINARY LOGS")
-    site.save_logs()
-    (lost,) = (piece for piece in site.pieces() if "file=log.000003" in " ".join(piece["tags"]))
-    site.restic("forget", lost["id"])
+    for number in (3, 4):
+        site.purge()  # A new piece begins.
+        insert(site, number)
+        site.sql("FLUSH BINARY LOGS")
+        site.save_logs()
+    site.restic("forget", site.pieces()[-2]["id"])
     assert "the repository has lost" in site.save_logs(status=5)
     site.replace_server(*LOGGING)
     last = re.search("the last moment that can be recovered is (.*? UTC)", site.refusal("--at", "latest"))
@@ -270,13 +270,12 @@ def test_pieces_are_cut_between_events_and_equal_the_servers_file(site: LoggedSi
     site.sql("".join(f"INSERT INTO a.blobs VALUES (REPEAT('{n}', 15000000));" for n in range(6)))
     site.sql("FLUSH BINARY LOGS")
     site.save_logs()
-    pieces = [piece for piece in site.pieces() if "file=log.000002" in " ".join(piece["tags"])]
-    first, second = (site.restic("dump", piece["id"], piece["paths"][0]) for piece in pieces)
+    first, second = (content for file, content in site.saved_files() if file == "log.000002")
     whole = (site.server.folder / "data" / "log.000002").read_bytes()
     assert 64 * 2**20 <= len(first) < len(whole)
     assert first + second[len(first) - len(whole) :] == whole
 
-    # Each piece is a log file that the database's own program reads.
+    # Each range is a log file that the database's own program reads.
     (tmp_path / "piece").write_bytes(second)
     subprocess.run(
         ["mariadb-binlog", "--no-defaults", "--verify-binlog-checksum", tmp_path / "piece"],

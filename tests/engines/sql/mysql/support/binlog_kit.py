@@ -10,11 +10,14 @@ import shutil
 import subprocess
 import tempfile
 import time
+import zlib
+from base64 import urlsafe_b64decode
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
+from urllib.parse import parse_qsl
 
 from hasteward_lab.conformance import Hasteward, cheap_repository
 
@@ -102,10 +105,34 @@ class LoggedSite:
         argv = ("restic", "--repo", str(self.tool.repository), *argv)
         return subprocess.run(argv, env=environment, capture_output=True, check=True, timeout=100).stdout
 
+    def watch_restic(self) -> Path:
+        """Return a file that gets a line with the arguments of each restic that the commands start."""
+        starts = self.tool.folder / "restic-starts"
+        shim = self.tool.folder / "shim" / "restic"
+        shim.parent.mkdir()
+        shim.write_text(f'#!/bin/sh\necho "$*" >>{starts}\nexec {shutil.which("restic")} "$@"\n')
+        shim.chmod(0o755)
+        self.tool.environment["PATH"] = f"{shim.parent}:{self.tool.environment['PATH']}"
+        return starts
+
     def pieces(self) -> list[dict[str, Any]]:
         """The snapshots of the saved logs as restic lists them, oldest first."""
         listed = json.loads(self.restic("snapshots", "--json", "--no-lock", "--tag", "type=logs"))
         return sorted(listed, key=lambda piece: datetime.fromisoformat(piece["summary"]["backup_start"]))
+
+    def saved_files(self) -> list[tuple[str, bytes]]:
+        """Return the name and the bytes of each saved range, oldest first, cut as the manual describes."""
+        files = []
+        for piece in self.pieces():
+            content = self.restic("dump", piece["id"], piece["paths"][0])
+            (tag,) = (tag.removeprefix("logs=") for tag in piece["tags"] if tag.startswith("logs="))
+            values = dict(parse_qsl(tag))
+            if packed := values.get("earlier"):
+                for file, _start, _end, size, *_ in json.loads(zlib.decompress(urlsafe_b64decode(packed))):
+                    files.append((file, content[:size]))
+                    content = content[size:]
+            files.append((values["file"], content))
+        return files
 
     def purge(self) -> None:
         """Remove all log files but the current one. MariaDB keeps a file until its commits are flushed."""

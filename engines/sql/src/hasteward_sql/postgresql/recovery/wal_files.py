@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import struct
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from itertools import batched
 
 from hasteward import EngineContext, RunFailed, download
 from hasteward_sql.postgresql.collect.client import Login, psql, without_prompt
 from hasteward_sql.postgresql.facts.capacity import MIB
 from hasteward_sql.postgresql.recovery.history import WalHistory
 
-#: A row has at most so many bytes, and lies within one segment, because no segment is smaller.
+#: A row has at most so many bytes, and lies within one segment.
 _ROW_BYTES = MIB
+#: One query names at most so many segments, because it is an argument of psql.
+_SEGMENTS = 65
 _COPY_HEADER_BYTES = 19
 #: the number of fields, which is 1, and the length of the field, which is -1 for NULL
 _ROW_HEADER = struct.Struct(">hi")
@@ -31,16 +34,34 @@ def read_wal(
     if not span:
         return True
     size = history.segment_size
-    starts = [span.start, *range(span.start - span.start % _ROW_BYTES + _ROW_BYTES, span.stop, _ROW_BYTES)]
-    parts = [(start, min(start - start % _ROW_BYTES + _ROW_BYTES, span.stop) - start) for start in starts]
+    starts = range(span.start - span.start % size, span.stop, size)
+    segments = [range(max(start, span.start), min(start + size, span.stop)) for start in starts]
+    batches = batched(segments, _SEGMENTS, strict=False)
+    return all(_read_segments(context, login, history, batch, take) for batch in batches)
+
+
+def _read_segments(
+    context: EngineContext,
+    login: Login,
+    history: WalHistory,
+    spans: Sequence[range],
+    take: Callable[[int, bytes], None],
+) -> bool:
+    """Do as `read_wal` in one session, for spans that each lie within a segment."""
+    size = history.segment_size
+    parts = [(start, min(_ROW_BYTES, span.stop - start)) for span in spans for start in span[::_ROW_BYTES]]
     # A recycled file is renamed before it is overwritten, the oldest first. So the first is looked for again.
-    parts.append((span.start, 0))
+    first = spans[0].start
+    parts.append((first, 0))
     rows = ",".join(
-        f"('{history.segment(start // size)}',{start % size},{length})" for start, length in parts
+        f"('{history.segment(span.start // size)}',{span.start % size},{len(span)})"
+        for span in (*spans, range(first, first))
     )
     sql = (
-        "COPY (SELECT pg_read_binary_file('pg_wal/' || file, start, length, true)"  # noqa: S608  only numbers
-        f" FROM (VALUES {rows}) part(file, start, length)) TO STDOUT (FORMAT binary)"
+        "COPY (SELECT pg_read_binary_file('pg_wal/' || file, start + done,"  # noqa: S608  only numbers
+        f" least({_ROW_BYTES}, length - done), true)"
+        f" FROM (SELECT *, generate_series(0, greatest(length - 1, 0), {_ROW_BYTES}) done"
+        f" FROM (VALUES {rows}) span(file, start, length)) part) TO STDOUT (FORMAT binary)"
     )
     argv = [*psql(context, login, "", "default_transaction_read_only=on", role="wal"), "-c", sql]
     parser = _RowParser(parts, take)

@@ -6,9 +6,9 @@ import contextlib
 import os
 import threading
 import weakref
-from collections.abc import Callable, Generator, Iterator, Mapping
+from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from concurrent.futures import Future
-from functools import cached_property
+from functools import cached_property, partial
 from typing import BinaryIO, NamedTuple
 
 from hasteward import EngineContext, Manifest, Refused, RunFailed, Untried, capture, download
@@ -31,6 +31,7 @@ from hasteward_sql.mysql.facts.manifest import catalog_of, dump_time, position_o
 from hasteward_sql.mysql.facts.quoting import option_file, quoted, text_literal
 from hasteward_sql.mysql.facts.session_settings import LOG_BIN
 from hasteward_sql.mysql.recovery.binlog.log_events import MAGIC, LogEvent, gtids_by_domain
+from hasteward_sql.mysql.recovery.binlog.read_ahead import ReadAhead, Write
 from hasteward_sql.mysql.recovery.binlog.reader import (
     POSITION_LIMIT,
     LogReader,
@@ -58,6 +59,18 @@ s=$({ { $p --defaults-file=/dev/stdin "$@" --result-file="$d/" "$n"; echo $? >&4
   { dd bs=1 count=1 2>/dev/null; rm -rf "$d"; rest; } >&3; } 4>&1)
 case $s in *more*) exit 0 ;; esac
 exit "$s"
+"""
+# shellcheck disable=SC2086  # $p is one of two fixed names
+#: Prints $4 logs with the program $3, in one connection. Their names are $1 and the numbers from $2 on.
+#: A folder has the name of the log after them, so the program fails there. The reader sees what has come.
+_FETCH_FILES = r"""b=$1 n=$2 p=$3 m=$(($2 + $4)); shift 4
+name() { f=$1; while [ ${#f} -lt 6 ]; do f=0$f; done; f=$b.$f; }
+command -v $p >/dev/null || p=mysqlbinlog
+d=$(mktemp -d) || exit
+trap 'rm -rf "$d"' EXIT; trap 'exit 143' TERM
+name "$m"; mkdir "$d/$f" || exit
+while [ "$m" -gt "$n" ]; do m=$((m - 1)); name "$m"; ln -s /dev/stdout "$d/$f" || exit; done
+$p --defaults-file=/dev/stdin "$@" --to-last-log --result-file="$d/" "$f" | cat
 """
 #: MySQL counts this header in the size of an encrypted file, but not in positions
 _ENCRYPTION_HEADER = 512
@@ -106,6 +119,7 @@ class BinaryLogs(LogReader):
         self.ahead = ahead
         self._is_readable = is_readable
         self._paused: _PausedRead | None = None
+        self._read_ahead = ReadAhead(sizes, partial(_fetch_files, context, server))
 
     def created_at(self, file: str) -> int:
         """Return the Unix time at which the server created this file."""
@@ -220,9 +234,7 @@ class BinaryLogs(LogReader):
             thread.join()
         fetched.result()
 
-    def fetch(
-        self, file: str, at: int, write: Callable[[bytes | memoryview], object], *, limit: int = 0
-    ) -> None:
+    def fetch(self, file: str, at: int, write: Write, *, limit: int = 0) -> None:
         """Pass the file's opening events and its events from offset `at` to `write`, as a proven stream.
 
         With a `limit`, the stream ends after so many bytes, or beyond 4 GiB with the event that reaches them.
@@ -231,24 +243,14 @@ class BinaryLogs(LogReader):
         if at >= POSITION_LIMIT:
             self._fetch_beyond_4_gib(file, at, write, limit)
             return
+        if chunks := self._read_ahead.chunks_of(file, at, limit):
+            for chunk in chunks:
+                write(chunk)
+            return
         server = self.server
-        options = [*server.connection(), "--read-from-remote-server", "--raw", f"--start-position={at}"]
-        argv = ["sh", "-c", _FETCH, "sh", file, log_program(server), str(limit), *options]
-
-        def take(data: bytes | memoryview) -> None:
-            write(data)
-
+        script = ["sh", "-c", _FETCH, "sh", file, log_program(server), str(limit)]
         try:
-            download(
-                self.context,
-                server.place,
-                argv,
-                take,
-                what=f"reading {file}",
-                algorithm=server.algorithm,
-                feed=_log_reader_options(server),
-                with_digest=False,
-            )
+            _run_reader(self.context, server, script, at, write, what=f"reading {file}")
         except RunFailed as error:
             server_error = error.message.partition("reading packet from server: ")[2]
             if server_error.startswith("Cannot replicate anonymous transaction"):
@@ -307,6 +309,34 @@ class BinaryLogs(LogReader):
                     raise
             if reached in {start, self.sizes[file]}:
                 return
+
+
+def _fetch_files(context: EngineContext, server: Server, files: Sequence[str], write: Write) -> None:
+    """Pass whole files with consecutive numbers to `write`, as far as the server sends them."""
+    base, _, digits = files[0].rpartition(".")
+    script = ["sh", "-c", _FETCH_FILES, "sh", base, str(int(digits)), log_program(server), str(len(files))]
+    _run_reader(context, server, script, len(MAGIC), write, what=f"reading {files[0]} to {files[-1]}")
+
+
+def _run_reader(
+    context: EngineContext, server: Server, script: Sequence[str], at: int, write: Write, *, what: str
+) -> None:
+    """Run a script that starts the log program at offset `at`, and pass its output to `write`."""
+    options = [*server.connection(), "--read-from-remote-server", "--raw", f"--start-position={at}"]
+
+    def take(data: bytes | memoryview) -> None:
+        write(data)
+
+    download(
+        context,
+        server.place,
+        [*script, *options],
+        take,
+        what=what,
+        algorithm=server.algorithm,
+        feed=_log_reader_options(server),
+        with_digest=False,
+    )
 
 
 def _require_mysqlbinlog(context: EngineContext, server: Server) -> None:
