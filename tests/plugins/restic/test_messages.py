@@ -59,5 +59,5 @@ def test_output_that_is_not_a_list_is_rejected(cut: str) -> None:
     whole = json.dumps([_snapshot(1), _snapshot(2)])
     text = {"whole[:-1]": whole[:-1], "whole[:-9]": whole[:-9], "whole twice": whole * 2}.get(cut, cut)
 
-    with pytest.raises(ValueError, match="of a list"):
+    with pytest.raises(ValueError, match="validation error"):
         list(parse_snapshots(text.encode()))

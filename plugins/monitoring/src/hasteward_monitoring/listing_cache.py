@@ -29,11 +29,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Listing:
-    """The id and the snapshots of a repository, and the `_fingerprint` that it had before they were read."""
+    """The id and the snapshots of a repository."""
 
     id: str
     snapshots: list[Snapshot]
-    fingerprint: str
 
 
 _LISTING = TypeAdapter(Listing)
@@ -44,18 +43,19 @@ def listing(run: Execution, request: RepositoryRequest) -> Listing:
 
     The cache is never used in place of a repository that cannot be reached.
     """
-    cache_file = _cache_file(request.location)
     fingerprint = _fingerprint(request.location)
-    cached = _load(cache_file)
-    if cached and fingerprint and cached.fingerprint == fingerprint:
+    cache_file = _cache_file(request.location) if fingerprint else None
+    if cache_file and (cached := _load(cache_file, fingerprint)):
         return cached
     password = run.secret(request.password, request.access)
     # `run.repository` would keep the repository open until the run ends.
     with closing(run.world.repository(request, password)) as repository:
         repository.prefetch("snapshots")
-        current = Listing(repository.open().id, repository.snapshots(), fingerprint)
-    if cache_file and current != cached:
-        try_write(cache_file, _LISTING.dump_json(current, exclude_defaults=True))
+        current = Listing(repository.open().id, repository.snapshots())
+    if cache_file:
+        try_write(
+            cache_file, f"{fingerprint}\n".encode() + _LISTING.dump_json(current, exclude_defaults=True)
+        )
     return current
 
 
@@ -85,9 +85,11 @@ def _cache_file(location: str) -> Path | None:
     return xdg_path(os.environ, "CACHE", f"hasteward/listings/{name}.json")
 
 
-def _load(file: Path | None) -> Listing | None:
-    """Return the cached listing, or None if the file is missing or invalid."""
+def _load(file: Path, fingerprint: str) -> Listing | None:
+    """Return the cached listing; None if it is missing or invalid, or its title is another fingerprint."""
     try:
-        return _LISTING.validate_json(file.read_bytes()) if file else None
+        with file.open("rb") as cached:
+            title = f"{fingerprint}\n".encode()
+            return _LISTING.validate_json(cached.read()) if cached.read(len(title)) == title else None
     except OSError, ValueError:
         return None

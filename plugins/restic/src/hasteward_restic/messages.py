@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-import codecs
 import contextlib
 import json
+import re
 import sys
 from collections.abc import Iterator
 from datetime import UTC
 from typing import ClassVar, Literal
 
-from pydantic import AwareDatetime, BaseModel
+from pydantic import AwareDatetime, BaseModel, TypeAdapter
 
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotTags
 
@@ -138,46 +138,27 @@ class SnapshotDocument(BaseModel):
         )
 
 
-#: bytes of a listing that are decoded at a time
-_WINDOW = 64 * 1024
+#: bytes of a listing that are parsed at a time
+_BATCH_BYTES = 64 * 1024
+#: the comma between two snapshots; within a string, the quotes would be escaped
+_BETWEEN_SNAPSHOTS = re.compile(rb',(?=\s*\{\s*"time":)')
+_SNAPSHOTS: TypeAdapter[list[SnapshotDocument] | None] = TypeAdapter(list[SnapshotDocument] | None)
 
 
 def parse_snapshots(answer: bytes) -> Iterator[SnapshotDocument]:
     """Parse the output of ``restic snapshots --json``. Raises ValueError if it is not a list.
 
-    The elements are parsed one by one, because all documents at once need ten times the memory of the result.
+    It is cut into short lists, because all documents at once need ten times the memory of the result.
     """
-    if answer.strip() != b"null":
-        yield from map(SnapshotDocument.model_validate, _elements(answer))
+    opening, start = b"", 0
+    while comma := _BETWEEN_SNAPSHOTS.search(answer, start + _BATCH_BYTES):
+        yield from _parse_list(opening + answer[start : comma.start()] + b"]")
+        opening, start = b"[", comma.end()
+    yield from _parse_list(opening + answer[start:])
 
 
-def _elements(answer: bytes) -> Iterator[object]:
-    """Yield the objects of a JSON list one by one, to save memory. Raise ValueError if it is malformed."""
-    decode = json.JSONDecoder().raw_decode
-    utf8_decoder = codecs.getincrementaldecoder("utf-8")("replace")
-    rest = ""
-    delimiter = "["
-    for start in range(0, len(answer), _WINDOW):
-        rest += utf8_decoder.decode(answer[start : start + _WINDOW])
-        position = 0
-        while (opening := rest.find("{", position)) >= 0:
-            try:
-                element, end = decode(rest, opening)
-            except ValueError:
-                # the rest of the object is in the next window
-                break
-            _expect(rest[position:opening], delimiter)
-            yield element
-            position = end
-            delimiter = ","
-        rest = rest[position:]
-    _expect(rest, "[]" if delimiter == "[" else "]")
-
-
-def _expect(text: str, wanted: str) -> None:
-    """Raise ValueError unless `text` is the `wanted` punctuation of a JSON list, ignoring whitespace."""
-    if "".join(text.split()) != wanted:
-        raise ValueError(f"{text[:100]!r} is not the {wanted} of a list")
+def _parse_list(text: bytes) -> list[SnapshotDocument]:
+    return _SNAPSHOTS.validate_json(text.decode("utf-8", "replace")) or []
 
 
 def find_message[M: BaseModel](kind: type[M], text: str) -> M | None:

@@ -13,6 +13,7 @@ from base64 import urlsafe_b64decode, urlsafe_b64encode
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
+from functools import lru_cache
 from typing import NamedTuple
 from urllib.parse import unquote, urlencode
 
@@ -301,13 +302,13 @@ def _unpacked(text: str) -> tuple[EarlierRange, ...]:
 
 def _decoded(tag: str) -> dict[str, str]:
     """Reverse `urlencode`. `parse_qsl` takes four times as long, which counts with years of pieces."""
-    values = {}
-    for pair in filter(None, tag.replace("+", " ").split("&")):
-        name, _, value = pair.partition("=")
-        if "%" in pair:
-            name, value = unquote(name), unquote(value)
-        values[name] = value
-    return values
+    return dict(map(_decoded_pair, filter(None, tag.split("&"))))
+
+
+@lru_cache(maxsize=1024)
+def _decoded_pair(pair: str) -> tuple[str, str]:
+    name, _, value = pair.replace("+", " ").partition("=")
+    return (unquote(name), unquote(value)) if "%" in pair else (name, value)
 
 
 def _time(seconds: str) -> datetime:

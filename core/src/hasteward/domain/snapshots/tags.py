@@ -126,13 +126,19 @@ class SnapshotTags:
     @classmethod
     def parse(cls, tags: Iterable[str]) -> SnapshotTags:
         """Parse restic's ``key=value`` tags. Unknown tags, such as those that users add, are ignored."""
-        pairs = dict(tag.split("=", 1) for tag in tags if "=" in tag)
-        # interned to save memory: most values repeat across thousands of snapshots
-        values = {key: sys.intern(value) for key, value in pairs.items() if key in cls.__slots__}
-        required = {"engine": "", "cluster": "", "namespace": "", "type": ""}
+        values = {"engine": "", "cluster": "", "namespace": "", "type": ""}
+        values.update(filter(None, map(_known_pair, tags)))
         if values.get("proof") == TREE_PROOF and "identity" not in values:
             values["identity"] = _identity_of_host(values.get("host", ""), values.get("namespace", ""))
-        return cls(**(required | values))
+        return cls(**values)
+
+
+@functools.lru_cache(maxsize=1024)
+def _known_pair(tag: str) -> tuple[str, str] | None:
+    """Split a tag, if it is ours. Most repeat in thousands of snapshots, which then share their strings."""
+    name, separator, value = tag.partition("=")
+    is_ours = separator and name in SnapshotTags.__dataclass_fields__
+    return (sys.intern(name), sys.intern(value)) if is_ours else None
 
 
 @functools.lru_cache(maxsize=256)
