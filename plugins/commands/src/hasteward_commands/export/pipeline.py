@@ -8,6 +8,7 @@ from typing import Protocol
 
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.events import Progress, Warned
+from hasteward.domain.recovery.request import Holdings
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter, manifest_path
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.pipelines.restore.destination import require_in_backup
@@ -55,14 +56,15 @@ def export(
     *,
     engine: Engine | None = None,
     options: ExportOptions = _WHOLE,
+    holdings: Holdings | None = None,
 ) -> ExportResult:
     """Write the snapshot that `reference` means to `output`, in the form that `engine` gives it.
 
     Raises Unproven if the data does not match the manifest; what was written is then useless. A snapshot
-    without a manifest is exported with a warning.
+    without a manifest is exported with a warning. `holdings` spare a listing of the repository.
     """
     repository.open()
-    entry = find_snapshot(repository, reference, wanted, now=context.clock.now())
+    entry = find_snapshot(repository, reference, wanted, now=context.clock.now(), holdings=holdings)
     if entry.proven:
         repository.prefetch("read_small", entry.manifest_id, manifest_path(entry.snapshot.path))
     with snapshot_hold(repository, entry.snapshot) as take_hold:

@@ -11,7 +11,7 @@ from hasteward.app.output.results import ClusterData, PlanData
 from hasteward.domain.capability import Capability, Feature
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.plan import Plan, Reversal, Step
-from hasteward.domain.recovery.request import LATEST, LATEST_VERIFIED, Recipient
+from hasteward.domain.recovery.request import LATEST, LATEST_VERIFIED, Holdings, Recipient
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.suggestion import Suggestion
@@ -19,7 +19,7 @@ from hasteward.domain.units import size
 from hasteward.pipelines.extract.run import extract
 from hasteward.pipelines.restore.destination import require_one_database
 from hasteward.pipelines.snapshots.catalog import find_snapshot
-from hasteward.pipelines.snapshots.dump_choice import choose_dump, dump_filter, is_capture
+from hasteward.pipelines.snapshots.dump_choice import EXTRACT_REASON, choose_dump, dump_filter, is_capture
 from hasteward.ports.context import ExportOptions
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 from hasteward_commands import permissions
@@ -89,6 +89,8 @@ class ExportRequest:
             result = ExportResult("", "", 0, 0, proven=False, seconds=0.0)
         else:
             context = run.context(self.cluster)
+            # The dump of a capture may be newer than the listing.
+            is_converted = entry.snapshot.tags.reason == EXTRACT_REASON
             with run.world.output.opened(self.file, force=self.force) as output:
                 result = export(
                     context,
@@ -98,6 +100,7 @@ class ExportRequest:
                     output,
                     engine=engine,
                     options=self.options,
+                    holdings=None if is_converted else Holdings([entry]),
                 )
         return ExportData(
             cluster=ClusterData.of(self.cluster.cluster),
