@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shlex
+import threading
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -15,7 +16,9 @@ from hasteward.domain.backups.history import retirements
 from hasteward.domain.backups.naming import Naming, name_of
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
+from hasteward.domain.recovery.request import Holdings
 from hasteward.domain.snapshots.damage import known_damage
+from hasteward.domain.snapshots.gaps import accepted_ids
 from hasteward.domain.snapshots.listing import LOG_TYPES, Snapshot, SnapshotEntry, SnapshotType, entries
 from hasteward.domain.snapshots.log_chains import LogChain, log_chains
 from hasteward.domain.snapshots.verdict import LOGS_REPLAYED
@@ -29,6 +32,7 @@ from hasteward_restic.free_space import expected_growth, shortage
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
+    from hasteward.ports.repository import Repository
     from hasteward.ports.request import RepositoryRequest
 
 #: how many repositories are read in parallel; each restic process needs some 60 MiB to derive its key
@@ -42,7 +46,7 @@ class RepositoryContents:
     `flags` select the repository on a command line. `unread` is the error message if it could not be read.
     `backups` are keyed by ``ENGINE/NAMESPACE/NAME``, newest first. `retired` comes from `retirements`.
     `chains` of saved logs have the same keys and order. `replayed` are the clusters whose saved logs a
-    restore test has replayed onto one of these backups.
+    restore test has replayed onto one of these backups. `accepted` are the ids that a person has accepted.
     """
 
     name: str
@@ -56,6 +60,11 @@ class RepositoryContents:
     retired: Mapping[str, Mapping[str, datetime]] = field(default_factory=dict)
     chains: Mapping[str, Sequence[LogChain]] = field(default_factory=dict)
     replayed: frozenset[str] = frozenset()
+    accepted: frozenset[str] = frozenset()
+
+    def holdings(self, cluster: str, now: datetime | None = None) -> Holdings:
+        """Return the backups and the saved logs of ``ENGINE/NAMESPACE/NAME``."""
+        return Holdings(self.backups.get(cluster, ()), self.chains.get(cluster, ()), self.accepted, now)
 
     @property
     def checked(self) -> datetime | None:
@@ -149,6 +158,7 @@ def contents_of(run: Execution, name: str, request: RepositoryRequest | Hastewar
         retired=retired,
         chains=_ChainsByCluster(listed.snapshots),
         replayed=frozenset(name_of(each) for each in listed.snapshots if each.tags.verdict == LOGS_REPLAYED),
+        accepted=accepted_ids(listed.snapshots),
     )
 
 
@@ -175,6 +185,8 @@ class Listings:
         self._stall_seconds = seconds
         self._by_location: dict[str, RepositoryContents] = {}
         self._requests: dict[str, RepositoryRequest] = {}
+        self._repositories: dict[str, Repository] = {}
+        self._lock = threading.Lock()
 
     def read(self, requests: Iterable[RepositoryRequest]) -> list[RepositoryContents]:
         """Return the contents of the repositories, reading in parallel those that are not cached yet.
@@ -198,6 +210,16 @@ class Listings:
     def request_for(self, contents: RepositoryContents) -> RepositoryRequest:
         """Return the request with which to read more from a repository that was listed here."""
         return replace(self._requests[contents.location], stall_seconds=self._stall_seconds)
+
+    def repository_of(self, contents: RepositoryContents) -> Repository:
+        """Return a repository that was listed here, to read more from it. All threads share it."""
+        location = contents.location
+        with self._lock:
+            if location not in self._repositories:
+                request = self.request_for(contents)
+                password = self._run.secret(request.password, request.access)
+                self._repositories[location] = self._run.world.repository(request, password)
+            return self._repositories[location]
 
     def _read_repository(self, request: RepositoryRequest) -> RepositoryContents:
         return contents_of(

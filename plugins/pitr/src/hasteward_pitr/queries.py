@@ -19,9 +19,10 @@ from hasteward_pitr.port import RecoveryOptions, RecoveryTarget, RecoveryWindow
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
-    from hasteward.domain.recovery.request import PassedOver
+    from hasteward.domain.recovery.request import Holdings, PassedOver
     from hasteward.ports.context import RestoreSource
     from hasteward.ports.logs import SavedChain
+    from hasteward.ports.repository import Repository
     from hasteward.ports.request import ClusterRequest, RepositoryRequest
     from hasteward_pitr.recover.history import ClusterHistory
     from hasteward_pitr.recover.saved_logs import SavedRoute
@@ -98,6 +99,20 @@ def untargeted_options(
     With `only_saved`, the saved logs take the place of the server's, as long as they go on.
     """
     return LogAccess(run, request, repository, is_test=only_saved).options
+
+
+def listed_options(
+    run: Execution, request: ClusterRequest, repository: Repository, listed: Holdings
+) -> RecoveryOptions:
+    """Return the options for monitoring, from what the caller has `listed` of the cluster in `repository`."""
+    from hasteward_pitr.lineage import default_lineage
+    from hasteward_pitr.recover.history import ClusterHistory
+    from hasteward_pitr.recover.saved_logs import SavedRoute
+
+    engine, context = run.engine(request), run.context(request)
+    history = ClusterHistory(engine, context, request.cluster, repository, listed=listed)
+    route = SavedRoute(history, RecoveryTarget(), default_lineage())
+    return RecoveryOptions(backups=history.bases_to_monitor, chains=lambda: route.saved_chains)
 
 
 def check_window(

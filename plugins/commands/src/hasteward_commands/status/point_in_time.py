@@ -22,11 +22,12 @@ from hasteward.domain.reading import Absent, Known, Reading, Unread
 from hasteward.domain.snapshots.gaps import truncate_text
 from hasteward.domain.suggestion import Flags
 from hasteward.ports.request import Confirmation
+from hasteward_monitoring.listings import Listings
 from hasteward_monitoring.scheduling.evidence import Evidence, Fact, PointInTime, Stored, StoredAs
 from hasteward_monitoring.scheduling.point_in_time import NO_BASE
 from hasteward_pitr.domain.coverage import ServerWindow
 from hasteward_pitr.port import RecoveryOptions, RecoveryWindow
-from hasteward_pitr.queries import ARCHIVER_FAILS, untargeted_options
+from hasteward_pitr.queries import ARCHIVER_FAILS, listed_options
 
 if TYPE_CHECKING:
     from hasteward.app.world import World
@@ -36,7 +37,6 @@ if TYPE_CHECKING:
     from hasteward.ports.discovery import FoundCluster
     from hasteward.ports.logs import SavedChain
     from hasteward.ports.request import ClusterRequest
-    from hasteward_monitoring.listings import Listings
 
 #: the annotation with which a user asks for point-in-time recovery, or declines it
 WANTED = "point-in-time"
@@ -203,15 +203,16 @@ def _monitoring_options(
 ) -> RecoveryOptions:
     """Return options that give the engine the cluster's newest backups and its newest saved logs.
 
-    Mostly both are in one repository, which is then opened once.
+    Mostly both are in one repository. It is not listed again.
     """
-    repositories = list(listings or ())
+    listings = listings or Listings(run, _CHECK_SECONDS)
+    repositories = list(listings)
     name = str(request.cluster)
 
     @cache
     def options_at(location: str) -> RecoveryOptions:
         (contents,) = (contents for contents in repositories if contents.location == location)
-        return untargeted_options(run, request, listings.request_for(contents) if listings else None)
+        return listed_options(run, request, listings.repository_of(contents), contents.holdings(name))
 
     def chains() -> Iterable[SavedChain]:
         holding = [contents for contents in repositories if contents.chains.get(name)]

@@ -13,7 +13,6 @@ from hasteward.cli.render.units import moment, table
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.reading import Known, Reading, Unread
 from hasteward.domain.recovery.request import Holdings
-from hasteward.domain.snapshots.gaps import accepted_ids
 from hasteward.domain.units import counted
 from hasteward_pitr.domain.coverage import PeriodKind, ServerWindow, find_coverage
 
@@ -100,8 +99,7 @@ def recoverable_of(
 def _holdings(contents: RepositoryContents, cluster: str, now: datetime) -> Reading[Holdings]:
     if contents.unread:
         return Unread(f"repository {contents.name} cannot be read")
-    backups, chains = contents.backups.get(cluster, ()), contents.chains.get(cluster, ())
-    return Known(Holdings(backups, chains, accepted_ids(contents.snapshots), now), contents.name)
+    return Known(contents.holdings(cluster, now), contents.name)
 
 
 def recoverable_lines(clusters: Sequence[RecoverableData], paint: Paint) -> Iterable[str]:

@@ -13,7 +13,7 @@ from hasteward.domain.recovery.request import LATEST, Holdings, Recipient, Wish
 from hasteward.domain.recovery.side_bases import selects
 from hasteward.domain.snapshots.descriptions import describe_snapshot
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
-from hasteward.domain.snapshots.log_chains import LogChain, log_chains
+from hasteward.domain.snapshots.log_chains import LogChain
 from hasteward.domain.suggestion import Flags, Hint, Suggestion, with_flags
 from hasteward.pipelines.restore.existing_table import existing_table_hint
 from hasteward.pipelines.snapshots.catalog import find_point
@@ -145,7 +145,7 @@ def _may_refuse_plain(history: ClusterHistory, entry: SnapshotEntry) -> bool:
     """Return whether a restore that does not name this backup may be refused because of the logs after it."""
     if entry.predecessor or (history.look and not history.look.empty):
         return False
-    holdings = Holdings(history.listing, log_chains(history.snapshots, str(history.saved_as)))
+    holdings = Holdings(history.listing, history.chains)
     point = find_point(history.repository, holdings, Wish((history.wanted,)), Recipient(history.look))
     return bool(point.later_logs) and point.entry is entry
 

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import cached_property, partial
 
 from hasteward.domain.backups.history import own_backups
 from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.recovery.request import Holdings
+from hasteward.domain.snapshots.gaps import accepted_ids
 from hasteward.domain.snapshots.identity import Identity, to_tag
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter, entries
+from hasteward.domain.snapshots.log_chains import LogChain, log_chains
 from hasteward.pipelines.snapshots.dump_choice import dump_filter
 from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.pipelines.snapshots.ownership import if_identifying, read_identity
@@ -33,6 +36,8 @@ class ClusterHistory:
     later: set[str] = field(default_factory=set)
     #: another cluster, whose backups and saved logs take the place of the cluster's own (``--from-cluster``)
     source: ClusterRef | None = None
+    #: what the repository has of the cluster, if the run has listed it already
+    listed: Holdings | None = None
 
     @property
     def saved_as(self) -> ClusterRef:
@@ -60,9 +65,19 @@ class ClusterHistory:
         return self.repository.snapshots()
 
     @cached_property
-    def listing(self) -> list[SnapshotEntry]:
+    def listing(self) -> Sequence[SnapshotEntry]:
         """The repository's data snapshots, newest first."""
-        return entries(self.snapshots)
+        return self.listed.entries if self.listed else entries(self.snapshots)
+
+    @cached_property
+    def chains(self) -> Sequence[LogChain]:
+        """The chains under the cluster's name, newest first."""
+        return self.listed.chains if self.listed else log_chains(self.snapshots, str(self.saved_as))
+
+    @property
+    def accepted(self) -> Container[str]:
+        """The ids that a person has accepted."""
+        return self.listed.accepted if self.listed else accepted_ids(self.snapshots)
 
     @property
     def wanted(self) -> SnapshotFilter:
@@ -93,6 +108,18 @@ class ClusterHistory:
         yield from self.sources(
             entry for entry in self.backups if until is None or entry.snapshot.time <= until
         )
+
+    def bases_to_monitor(self) -> Iterator[StoredSections]:
+        """Yield the `bases`, but only the newest of each selection.
+
+        An engine that looks for a backup of all databases would otherwise read years of manifests in vain.
+        """
+        seen = set()
+        for entry in self.backups:
+            selection = entry.snapshot.tags.selection
+            if not (entry.snapshot.incomplete or (selection and selection in seen)):
+                seen.add(selection)
+                yield from self.sources([entry])
 
     def later_bases(self, after: datetime | None) -> Iterator[StoredSections]:
         """Yield the backups that are dated later than `after`, oldest first; none if `after` is None.

@@ -13,9 +13,8 @@ from hasteward.domain.recovery.owner import SnapshotOwner
 from hasteward.domain.recovery.point import find_recovery_point
 from hasteward.domain.recovery.request import LATEST, Holdings, LogUse, Recipient, RecoveryPoint, Wish
 from hasteward.domain.recovery.side_bases import bases_in, side_bases
-from hasteward.domain.snapshots.gaps import accepted_ids
 from hasteward.domain.snapshots.listing import SnapshotEntry
-from hasteward.domain.snapshots.log_chains import RENEWAL, LogChain, log_chains
+from hasteward.domain.snapshots.log_chains import RENEWAL, LogChain
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.pipelines.snapshots.log_ranges import saved_ranges
 from hasteward.pipelines.snapshots.sections import StoredSections
@@ -50,8 +49,8 @@ class SavedRoute:
         return self.history.engine.saves_logs(self.history.context.options)
 
     @cached_property
-    def _all_chains(self) -> list[LogChain]:
-        return log_chains(self.history.snapshots, str(self.history.saved_as)) if self._saves_logs else []
+    def _all_chains(self) -> Sequence[LogChain]:
+        return self.history.chains if self._saves_logs else ()
 
     @cached_property
     def point(self) -> RecoveryPoint:
@@ -61,9 +60,7 @@ class SavedRoute:
         needs_dump = history.engine.logs_by_default(history.context.options)
         if not (needs_dump or self._all_chains or (self._saves_logs and self.snapshot != LATEST)):
             return _NO_LOGS
-        holdings = Holdings(
-            history.listing, self._all_chains, accepted_ids(history.snapshots), history.context.clock.now()
-        )
+        holdings = Holdings(history.listing, self._all_chains, history.accepted, history.context.clock.now())
         wanted = replace(history.wanted, selected=self.selection)
         logs = LogUse.TO_END if self.target.latest else LogUse.TO_MOMENT
         wish = Wish((wanted,), self.snapshot, logs, self.target.time)
@@ -175,6 +172,6 @@ def _nearest_first(
     The next backup follows them, because the clock that has dated it may be ahead of the server's.
     """
     earlier = [entry for entry in bases if time is None or entry.snapshot.time <= time]
-    later = [entry for entry in bases if entry not in earlier]
+    later = [entry for entry in bases if time is not None and entry.snapshot.time > time]
     earlier.sort(key=lambda entry: entry is not named)
     return earlier + later[-1:]
