@@ -2,22 +2,25 @@
 
 from __future__ import annotations
 
+import io
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import fields, replace
 from pathlib import Path
+from typing import BinaryIO
 
 import pytest
 from logged_toy import LoggedToy, started
 
 from hasteward.adapters.folders import SpareSpace, spare_space
-from hasteward.domain.errors import HastewardError, Unproven
-from hasteward.domain.snapshots.log_pieces import LogPiece
+from hasteward.domain.errors import HastewardError, Refused, Unproven
+from hasteward.domain.snapshots.log_pieces import LogPiece, LogPosition, LogRange
 from hasteward.pipelines.snapshots.log_ranges import saved_ranges
 from hasteward.ports.logs import SavedRange
 from hasteward.testing import FailNth
-from hasteward_pitr.logs.drafts import MOST_FILES
+from hasteward_pitr.logs.drafts import MOST_FILES, Drafter
 from hasteward_pitr.logs.pieces import PIECE_BYTES
 from hasteward_testing.faults import no_fault
+from hasteward_testing.toy.log_source import ToyLogSource
 
 
 def rotate(site: LoggedToy, files: int) -> None:
@@ -76,6 +79,47 @@ def test_a_new_piece_begins_if_the_server_cannot_send_the_saved_files_again(loss
     assert site.save(piece_bytes=PIECE_BYTES).broken is None
     assert files_of_pieces(site) == [[1, 2], [2, 3]]
     assert site.saved_rows() == site.rows
+
+
+class RecyclingSource(ToyLogSource):
+    """A server that no longer has what was saved, so that a range begins at the saved end."""
+
+    def read(self, start: LogPosition, limit: int, last: LogRange | None, into: BinaryIO) -> LogRange:
+        assert last
+        return super().read(start._replace(offset=last.end), limit, last, into)
+
+
+class RefusingSource(ToyLogSource):
+    def read(self, start: LogPosition, limit: int, last: LogRange | None, into: BinaryIO) -> LogRange:
+        raise Refused(f"{start.file} may not be read", hint="grant that")
+
+
+def extended(site: LoggedToy, kind: type[ToyLogSource], folder: Path) -> LogPiece:
+    world = site.world
+    toy = world.engine.hooks.logs(context=world.context(), cluster=world.cluster, member="")
+    source = kind(*(getattr(toy, field.name) for field in fields(ToyLogSource)))
+    drafter = Drafter(
+        source, PIECE_BYTES, joins_files=True, lacks_tables=lambda *_: False, folder=str(folder)
+    )
+    return drafter.extended(site.chains[0].last, io.BytesIO()).piece
+
+
+@pytest.mark.parametrize("files", [0, 1])
+def test_a_range_that_the_engine_begins_at_the_saved_end_is_a_new_piece(tmp_path: Path, files: int) -> None:
+    site = started()
+    rotate(site, files)
+    site.save(piece_bytes=PIECE_BYTES)
+    last = site.chains[0].last
+    site.logs.write()
+    piece = extended(site, RecyclingSource, tmp_path)
+    assert (piece.start, piece.offset) == ((last.range.file, last.range.end), last.end_offset)
+
+
+def test_only_damage_ends_the_extension_of_a_piece(tmp_path: Path) -> None:
+    site = started()
+    site.logs.crash()
+    with pytest.raises(Refused, match=r"log\.0001 may not be read"):
+        extended(site, RefusingSource, tmp_path)
 
 
 def test_the_files_before_a_damaged_one_are_saved_once() -> None:
