@@ -26,7 +26,7 @@ from hasteward.streams.marks import STREAM_MARK
 from hasteward.streams.proof import Algorithm
 from hasteward_kit.processes.orphans import end_orphans
 from hasteward_kit.processes.questions import capture
-from hasteward_kit.processes.streaming import download, stream_mark, upload
+from hasteward_kit.processes.streaming import download, start_download, stream_mark, upload
 from hasteward_testing.clock import VirtualClock
 from hasteward_testing.reporter import RecordingReporter
 from hasteward_via.processes import HostProcesses, child_environment, command_line
@@ -427,3 +427,15 @@ def start_stream(mark: str, run: str = "other") -> subprocess.Popen[bytes]:
     return subprocess.Popen(
         ["sh", "-c", "read x; :", f"{mark}:{run}:0"], stdin=subprocess.PIPE, start_new_session=True
     )
+
+
+def test_pieces_arrive_before_the_end_and_are_proven_by_it(context: EngineContext, place: HostRef) -> None:
+    argv = ["sh", "-c", "printf %0500d 0; echo warning >&2; exit $0"]
+
+    with start_download(context, place, [*argv, "0"], what="x", algorithm=SHA) as whole:
+        assert (b"".join(whole.pieces(SHA)), whole.said) == (b"0" * 500, "warning\n")
+    with start_download(context, place, [*argv, "3"], what="x", algorithm=SHA) as failed:
+        pieces = failed.pieces(SHA)
+        assert next(pieces)
+        with pytest.raises(RunFailed, match="exited with 3: warning"):
+            list(pieces)

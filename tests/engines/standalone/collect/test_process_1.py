@@ -12,7 +12,7 @@ import pytest
 from hasteward_kit.processes import orphans
 from hasteward_sql import parallel
 from hasteward_sql.postgresql.collect import programs
-from hasteward_sql.postgresql.dump import dump_program
+from hasteward_sql.postgresql.dump import dump_program, shared_sessions
 from hasteward_sql.postgresql.restore.server import swap
 from hasteward_standalone.collect.connection import credentials as servers
 from hasteward_standalone.files.collect import listing, tar
@@ -27,6 +27,8 @@ kill -TERM 0
 sleep .2
 : >"$0.ended"
 """
+#: the input for shared sessions; without `echo`, they reach pg_dump in spite of the broken stderr
+ONE_DUMP = b"echo() { :; }; dump 1 '' '' '' pg_dump"
 
 
 @pytest.mark.parametrize("shell", SHELLS)
@@ -40,6 +42,8 @@ sleep .2
         pytest.param(servers._VARIABLES, ["-", "SOME"], "cat", id="variables"),
         pytest.param(dump_program._IN_SNAPSHOT, ["psql", "", "true"], "psql", id="catalog"),
         pytest.param(dump_program._IN_SNAPSHOT, ["echo snapshot >&5", "", "pg_dump"], "pg_dump", id="dump"),
+        pytest.param(shared_sessions._SCRIPT, ["psql"], "psql", id="shared catalog"),
+        pytest.param(shared_sessions._SCRIPT, ["echo snapshot >&5; cat"], "pg_dump", id="shared dump"),
         pytest.param(swap._SCRIPT, ["db", "sql", "ender", "-W"], "psql", id="swap"),
         pytest.param(tar.READ, ["."], "tar", id="tar"),
         pytest.param(tar._SPECIAL, ["."], "find", id="sparse files"),
@@ -59,7 +63,7 @@ def test_a_terminated_script_waits_for_its_children(
     subprocess.run(
         [shell, "-c", script, "sh", *arguments],
         env={"PATH": f"{tmp_path}:{os.environ['PATH']}", "SOME_FILE": "file"},
-        stdin=subprocess.DEVNULL,
+        input=ONE_DUMP if script is shared_sessions._SCRIPT else b"",
         stderr=broken,
         start_new_session=True,
         check=False,

@@ -244,13 +244,7 @@ class SectionWriter:
         With `appendix`, the section ends before the first zero byte of the output, and `appendix` is called
         with the bytes after it. The same proof covers both.
         """
-
-        def write(data: bytes | memoryview) -> None:
-            """Write to the sink. If a manifest will be stored, let `watch` collect its facts too."""
-            self._sink.write(data)
-            if watch and not self._sink.reads_sections:
-                watch(data)
-
+        write = partial(self._write_watched, watch)
         offset = self._sink.position
         digest = self._new_digest(started.place, title)
         self._sink.begin(kind, name)
@@ -268,22 +262,38 @@ class SectionWriter:
         return proof.said
 
     @contextlib.contextmanager
-    def range(self, kind: str, name: str, pod: Place, *, title: _Title | None = None) -> Iterator[_Write]:
+    def range(
+        self,
+        kind: str,
+        name: str,
+        pod: Place,
+        *,
+        title: _Title | None = None,
+        closing: _Closing | None = None,
+        watch: _Write | None = None,
+    ) -> Iterator[_Write]:
         """Write a section that is cut out of a longer `download` from `pod`. Yields the write function.
 
         The section is proven only once `download` has returned. If `download` raises, the dump MUST drop the
-        section, or fail. `title` names the parts of an SQL dump, such as tables, from their heading lines.
+        section, or fail. `title`, `closing` and `watch` are as in `stream`.
         """
         offset = self._sink.position
         digest = self._new_digest(pod, title)
 
         def write(data: bytes | memoryview) -> None:
             digest.update(data)
-            self._sink.write(data)
+            self._write_watched(watch, data)
 
         self._sink.begin(kind, name)
         yield write
-        self._add_section(kind, name, offset=offset, length=self._sink.position - offset, digest=digest)
+        length = self._sink.position - offset
+        self._add_section(kind, name, offset=offset, length=length, digest=digest, closing=closing)
+
+    def _write_watched(self, watch: _Write | None, data: bytes | memoryview) -> None:
+        """Write to the sink. If a manifest will be stored, let `watch` collect its facts too."""
+        self._sink.write(data)
+        if watch and not self._sink.reads_sections:
+            watch(data)
 
     def _new_digest(self, pod: Place, title: _Title | None) -> TailDigest:
         """Return the digest for a new section, which computes no more than is needed.

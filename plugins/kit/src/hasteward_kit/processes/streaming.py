@@ -13,6 +13,7 @@ import os
 import platform
 import re
 import secrets
+import sys
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from functools import partial
@@ -195,6 +196,14 @@ def drain(stream: ExecStream, ending: Ending, on_stdout: Callable[[memoryview], 
     `on_stdout` returns True when it has received everything. The process's input is then closed, which the
     process waits for before it exits.
     """
+    for _ in _drain_in_steps(stream, ending, on_stdout):
+        pass
+
+
+def _drain_in_steps(
+    stream: ExecStream, ending: Ending, on_stdout: Callable[[memoryview], bool | None]
+) -> Iterator[None]:
+    """Do what `drain` does, but pause after each call of `on_stdout`."""
     try:
         while (frame := stream.receive()) is not None:
             match frame:
@@ -203,6 +212,7 @@ def drain(stream: ExecStream, ending: Ending, on_stdout: Callable[[memoryview], 
                         # output can still be read if the input is broken
                         with contextlib.suppress(StreamBroken):
                             stream.finish_input()
+                    yield
                 case Output(Channel.STDERR, data):
                     ending.stderr += data
                     del ending.stderr[:-_OUTPUT_KEPT]
@@ -353,6 +363,8 @@ class Download:
         self.what = what
         self._stream = stream
         self._nonce = nonce
+        #: the end of what the command wrote to stderr, once its output is proven
+        self.said = ""
 
     def finish(self, write: _Write, digest: TailDigest, *, prompt: int = 0) -> StreamProof:
         """Pass the command's whole output to `write`, and return the proof that it is complete.
@@ -363,6 +375,25 @@ class Download:
         receiver = Receiver(write, digest, self._nonce, prompt)
         ending = Ending()
         drain(self._stream, ending, receiver.take)
+        return self._prove(receiver, ending, digest)
+
+    def pieces(self, algorithm: Algorithm) -> Iterator[bytes]:
+        """Yield the output as it arrives, in place of `finish`, so that several can be read in turn.
+
+        The output is proven only when the iterator ends; otherwise it raises as `finish` does. `algorithm` is
+        that of `start_download`.
+        """
+        arrived: list[bytes] = []
+        digest = Tail() if is_local(self.place) else TailDigest(algorithm)
+        receiver = Receiver(lambda data: arrived.append(bytes(data)), digest, self._nonce, prompt=sys.maxsize)
+        ending = Ending()
+        for _ in _drain_in_steps(self._stream, ending, receiver.take):
+            yield from arrived
+            arrived.clear()
+        self._prove(receiver, ending, digest)
+
+    def _prove(self, receiver: Receiver, ending: Ending, digest: TailDigest) -> StreamProof:
+        """Return the proof of a stream that was read to its end, or raise."""
         tail = receiver.end()
         trailer = require_trailer(
             self.what, self.place, length=receiver.length, tail=tail, nonce=self._nonce, ending=ending
@@ -374,7 +405,8 @@ class Download:
         our_digest = digest.hexdigest()
         if not is_local(self.place):
             require_same_digest(self.what, self.place, trailer.digest, our_digest)
-        return StreamProof(receiver.length, trailer.algorithm, our_digest, ending.stderr_tail())
+        self.said = ending.stderr_tail()
+        return StreamProof(receiver.length, trailer.algorithm, our_digest, self.said)
 
 
 @contextlib.contextmanager

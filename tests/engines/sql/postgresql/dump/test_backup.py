@@ -40,14 +40,11 @@ def test_a_database_that_is_dropped_meanwhile_is_left_out_and_all_others_are_sav
             app.psql("DROP DATABASE brief WITH (FORCE)")
 
     keeper.host = Watched(keeper.host, drop)
-    saved = keeper.backup()
+    saved = keeper.backup(databases=("app", "brief", "later"))  # so few that each has a command of its own
 
     entry = list_backups(keeper.repository, SnapshotFilter(type="backup"))[0]
     catalog = manifest_of(keeper.repository, entry).catalog
-    assert (sorted(catalog["databases"]), catalog["excluded"]) == (
-        ["app", "later", "postgres", "template1"],
-        ["brief"],
-    )
+    assert (sorted(catalog["databases"]), catalog["excluded"]) == (["app", "later"], ["brief"])
     assert "brief" not in keeper.repository.files[saved.snapshot].decode()
     assert keeper.reporter.warnings() == ["dump.gone"]
 

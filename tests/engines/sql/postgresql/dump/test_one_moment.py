@@ -20,7 +20,7 @@ from hasteward_sql.postgresql.dump.sections import HEADER
 from hasteward_sql.postgresql.facts.inventory import DumpInventory
 from hasteward_sql.postgresql.facts.quoting import literal
 
-from tests.engines.sql.postgresql.support.postgres_kit import Postgres, conninfo, exported
+from tests.engines.sql.postgresql.support.postgres_kit import Postgres, exported
 from tests.engines.standalone.support.standalone_kit import PASSWORD, HostRef, Watched
 
 pytestmark = pytest.mark.servers
@@ -157,8 +157,8 @@ def test_a_conflict_with_recovery_at_the_start_is_tried_again_with_one_session(
     assert (stored.count(ROWS), keeper.reporter.warnings()) == (1, ["dump.one_session"])
 
 
-def test_many_databases_take_one_command_each_and_keep_their_own_rows(app: Postgres, keeper: Any) -> None:
-    """Through Debian's wrappers; and one is dropped while others are running."""
+def test_many_databases_share_commands_and_keep_their_own_rows(app: Postgres, keeper: Any) -> None:
+    """Through Debian's wrappers; and one is dropped after the plan."""
     for name in "bcd":
         app.psql(f"CREATE DATABASE {name} STRATEGY file_copy")
         app.psql(f"CREATE TABLE of_{name} AS SELECT current_database()", name)
@@ -166,7 +166,7 @@ def test_many_databases_take_one_command_each_and_keep_their_own_rows(app: Postg
 
     def watch(argv: Sequence[str]) -> None:
         commands.append(argv)
-        if conninfo("c") in argv:
+        if "psql -XAtq" in " ".join(argv):
             app.psql("DROP DATABASE IF EXISTS c WITH (FORCE)")
 
     keeper.host, keeper.via = Watched(keeper.host, watch), HostRef((*app.prefix, "PATH=/usr/bin:/bin"))
@@ -175,12 +175,9 @@ def test_many_databases_take_one_command_each_and_keep_their_own_rows(app: Postg
     assert {*entries(keeper)} == {"template1", "app", "b", "d", "postgres"}
     for name in "bd":
         assert f"COPY public.of_{name} (current_database) FROM stdin;\n{name}\n" in exported(keeper, name)
-    assert sum(conninfo("b") in argv for argv in commands) == 1
     # in a pod they are sent in a URL, which proxies limit
-    assert (
-        max(len(urlencode([("command", word) for word in argv])) for argv in commands if "pg_dump" in argv)
-        < 7900
-    )
+    dumps = [argv for argv in commands if "psql -XAtq" in " ".join(argv)]
+    assert max(len(urlencode([("command", word) for word in argv])) for argv in dumps) < 7900
 
 
 @pytest.mark.parametrize("shell", [long("bash"), "busybox"])

@@ -17,9 +17,10 @@ pytestmark = pytest.mark.servers
 MOST_FOR_THE_SERVER = 11
 
 
-def test_each_database_takes_one_psql_and_one_pg_dump(app: Postgres, keeper: Any, tmp_path: Path) -> None:
-    for name in "bc":
-        app.psql(f"CREATE DATABASE {name} STRATEGY file_copy")
+def test_each_of_a_few_databases_takes_one_psql_and_one_pg_dump(
+    app: Postgres, keeper: Any, tmp_path: Path
+) -> None:
+    app.psql("CREATE DATABASE b STRATEGY file_copy")
     log = tmp_path / "started"
     for name in ("psql", "pg_dump"):
         script = tmp_path / name
@@ -33,10 +34,9 @@ exec {app.programs / name} "$@"
     keeper.backup()
 
     started = log.read_text().splitlines()
-    for name in "bc":
-        assert [line.split()[0] for line in started if conninfo(name) in line] == ["psql", "pg_dump"]
+    assert [line.split()[0] for line in started if conninfo("b") in line] == ["psql", "pg_dump"]
     assert [line for line in started if "--version" in line] == ["psql --version", "pg_dump --version"]
-    databases = ("template1", "postgres", "app", "b", "c")
+    databases = ("template1", "postgres", "app", "b")
     assert len(started) <= MOST_FOR_THE_SERVER + 2 * len(databases)
 
 

@@ -12,10 +12,9 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from hasteward import Algorithm, EngineContext, RunFailed
-from hasteward_sql.postgresql.collect.client import Login, Query, ask, decode, json_query, query, query_all
+from hasteward_sql.postgresql.collect.client import Login, ask, decode, query, query_all
 from hasteward_sql.postgresql.facts.address import ADDRESS
 from hasteward_sql.postgresql.facts.configuration import RECORDED_SETTINGS
-from hasteward_sql.postgresql.facts.manifest import ParameterGrantEntry
 from hasteward_sql.postgresql.facts.marks import RECORDS
 from hasteward_sql.postgresql.names import AIDS_SCHEMA, LOAD_ROLE_PREFIX, NEW_PREFIX, OLD_PREFIX
 from hasteward_sql.table_rows import SIZED
@@ -276,11 +275,9 @@ def _is_utf8(hexadecimal: str) -> bool:
     return stored.decode(errors="ignore").encode() == stored
 
 
-def parameters_query(
-    context: EngineContext, login: Login, major: int
-) -> Query[list[ParameterGrantEntry]] | None:
-    """Return the query for privileges on parameters, or None before PostgreSQL 15, which has none."""
-    return json_query(context, login, PARAMETERS_SQL) if major >= _PARAMETERS_FROM else None
+def parameter_grants_sql(major: int) -> str:
+    """Return the query for privileges on parameters. Before PostgreSQL 15 there are none."""
+    return PARAMETERS_SQL if major >= _PARAMETERS_FROM else "SELECT '[]'::json"
 
 
 def read_counts(context: EngineContext, login: Login, database: str) -> dict[str, int]:

@@ -1,5 +1,7 @@
 """Dumps the databases of a server in order.
 
+Small databases share a few sessions. One that fails there is dumped by itself, after the other small ones.
+
 A database that is dropped or renamed meanwhile is left out with a warning. One with damaged tables is dumped
 again without their rows.
 """
@@ -10,18 +12,18 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Sequence
-from contextlib import ExitStack
-from dataclasses import dataclass
-from itertools import takewhile
-from typing import NoReturn, cast
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from itertools import groupby
+from typing import Any, NoReturn, cast
 
 from hasteward import (
-    Download,
     EngineContext,
     HastewardError,
     RunFailed,
     SectionWriter,
+    StepDone,
     Warned,
     start_download,
 )
@@ -40,6 +42,9 @@ from hasteward_sql.postgresql.dump.damage import DamageSearch
 from hasteward_sql.postgresql.dump.dump_program import (
     CATALOG_TIMEOUT_SECONDS,
     CHANGED,
+    END_MARKER,
+    DatabaseDump,
+    database_dump,
     dump_command,
     parse_catalog_results,
 )
@@ -52,6 +57,7 @@ from hasteward_sql.postgresql.dump.failures import (
 from hasteward_sql.postgresql.dump.incomplete import without_load_role
 from hasteward_sql.postgresql.dump.sections import connect_sql, sequences_sql
 from hasteward_sql.postgresql.dump.selection import Choice, warn_of_foreign_keys
+from hasteward_sql.postgresql.dump.shared_sessions import SMALL_DATABASE_BYTES, SharedDump, shared_sessions
 from hasteward_sql.postgresql.facts.damage import Damage
 from hasteward_sql.postgresql.facts.encoding import printable
 from hasteward_sql.postgresql.facts.excluded_rows import LARGE_OBJECTS, ExcludedRows, shown
@@ -66,11 +72,8 @@ from hasteward_sql.postgresql.facts.row_sizes import RowSizes
 from hasteward_sql.postgresql.facts.spans import SpanRecorder
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES
 
-_END_MARKER = b"-- PostgreSQL database dump complete"
 _UNRESTRICT = re.compile(rb"\n(\\unrestrict [A-Za-z0-9]+\n)\n*\Z")
 _ATTEMPTS = 8
-#: Bytes on disk. A dump that waits for its turn holds its locks, so it waits only behind small databases.
-_SMALL_DATABASE_BYTES = 32 * 1024 * 1024
 #: for the spans of all databases together, because a manifest is read into memory
 _SPAN_BYTES = 3 * 1024 * 1024
 _PUBLIC = ("SCHEMA", "public")
@@ -106,6 +109,19 @@ class _Content:
     tables: TablesEntry
 
 
+class _Measures:
+    """Measures a database's dump, which is passed to `write`."""
+
+    def __init__(self) -> None:
+        self._row_sizes = RowSizes()
+        self._recorder = SpanRecorder(self._row_sizes.take)
+        self.write = self._recorder.write
+
+    def content(self) -> _Content:
+        tables: TablesEntry = self._row_sizes.entry() if self._recorder.has_understood else {}
+        return _Content(list(map(str, self._recorder.spans())), tables)
+
+
 @dataclass(frozen=True, slots=True)
 class _DumpedDatabase:
     """The measurements of a dumped database's content, and the results of the queries about its catalog.
@@ -124,7 +140,7 @@ class _RestartedError(Exception):
 
 
 class DatabaseWriter:
-    """Writes the databases of a server into one dump. Up to `width` small databases run in parallel."""
+    """Writes the databases of a server into one dump."""
 
     def __init__(
         self,
@@ -138,10 +154,10 @@ class DatabaseWriter:
         width: int,
         salvage: bool,
     ) -> None:
-        """Prepare to dump from `source` into `writer`, with up to `width` runs of pg_dump at a time.
+        """Prepare to dump from `source` into `writer`, with `width` sessions for small databases.
 
-        `options` are for pg_dump. `choice` says which tables are dumped without their rows. With `salvage`,
-        damaged tables are too.
+        If `width` is 0, each database is dumped by itself. `options` are for pg_dump. `choice` says which
+        tables are dumped without their rows. With `salvage`, damaged tables are too.
         """
         self._context = context
         self._source = source
@@ -154,7 +170,7 @@ class DatabaseWriter:
         self._salvage = salvage
         self._excludes = choice.excludes
         self._width = width
-        self._running: dict[str, tuple[ExitStack, Download]] = {}
+        self._entries: dict[str, DatabaseEntry] = {}
         #: by database, the attempts that schema changes have used up
         self._attempts_used = Counter[str]()
         # The retries after a lock timeout: as many waits of a minute as fit into the stall timeout. Between
@@ -169,26 +185,70 @@ class DatabaseWriter:
 
     def write(self, databases: Sequence[Row]) -> dict[str, DatabaseEntry] | None:
         """Dump `databases` and return their manifest entries, or None if the whole dump must start again."""
-        entries: dict[str, DatabaseEntry] = {}
+        self._entries = {}
         self._span_bytes_left = _SPAN_BYTES
         self.gone = []
         try:
-            for position, row in enumerate(databases):
-                entry = self._dump_with_retries(databases[position : position + self._width])
-                if entry:
-                    entries[str(row["datname"])] = entry
+            for may_share, group in groupby(databases, self._may_share):
+                rows = list(group)
+                if may_share and len(rows) > 1:
+                    self._write_shared(rows)
+                else:
+                    for row in rows:
+                        self._write_database(row)
         except _RestartedError:
             return None
-        finally:
-            self._end_running()
-        return entries
+        return self._entries
 
-    def _dump_with_retries(self, rows: Sequence[Row]) -> DatabaseEntry | None:
-        """Dump the first database in `rows` and return its manifest entry, or None if it has disappeared.
+    def _may_share(self, row: Row) -> bool:
+        """Return whether a database may share a session: it is small, and gets a second connection."""
+        name = str(row["datname"])
+        is_small = (row["bytes"] or 0) <= SMALL_DATABASE_BYTES
+        # The names are sent as lines of text, whose other control characters may be changed.
+        return self._width > 0 and is_small and name.isprintable() and name not in self._one_session
 
-        The first attempt also starts the dumps of the other databases in `rows`, to save time later.
+    def _write_shared(self, rows: Sequence[Row]) -> None:
+        """Dump the databases in `rows` through shared sessions, and then those that have failed there.
+
+        These wait, because the sessions hold locks and connections, and prove nothing before their end.
         """
-        row = rows[0]
+        left: list[tuple[Row, RunFailed | None]] = []
+        with shared_sessions(
+            self._context,
+            self._source.login,
+            [self._describe(row) for row in rows],
+            width=self._width,
+            algorithm=self._globals.algorithm,
+            memory_limit=self._source.memory_limit,
+        ) as sessions:
+            for row in rows:
+                name = str(row["datname"])
+                with self._failure_explained(name):
+                    outcome = sessions.take(name)
+                if isinstance(outcome, SharedDump):
+                    self._write_database(row, outcome)
+                else:
+                    left.append((row, outcome))
+            with self._failure_explained(name):
+                sessions.prove()
+        text = f"{len(rows) - len(left)} small databases, proven complete"
+        self._context.reporter.emit(StepDone("dump", text, routine=True))
+        for row, error in left:
+            # A lack of connections may have ended with the shared sessions.
+            self._write_database(row, None if error and session_problem_in(error) else error)
+
+    @contextmanager
+    def _failure_explained(self, name: str) -> Iterator[None]:
+        try:
+            yield
+        except HastewardError as error:
+            raise self._explain_failure(error, name) from error
+
+    def _write_database(self, row: Row, shared: SharedDump | RunFailed | None = None) -> None:
+        """Dump a database, with retries, and record its manifest entry unless it has disappeared.
+
+        `shared` is the outcome of a shared session, which counts as the first attempt.
+        """
         name = str(row["datname"])
         writer = self._writer
         sections_before = len(writer.sections)
@@ -196,13 +256,10 @@ class DatabaseWriter:
             try:
                 with writer.together():
                     writer.text("create", name, self._create_sql(row))
-                    if name in self._one_session:
-                        dumped = self._dump_in_one_session(row)
-                    else:
-                        dumped = self._dump_in_snapshot(rows)
-                    return self._finish_database(row, dumped)
+                    self._entries[name] = self._finish_database(row, self._attempt(row, shared))
+                    return
             except HastewardError as error:
-                self._end_running()
+                self._entries.pop(name, None)
                 # A failed attempt's output is dropped, unless it was too large to buffer. The sink then has
                 # whole sections of it, or a part of one (`torn`), and the database cannot just be left out.
                 partly_stored = writer.torn or len(writer.sections) > sections_before
@@ -210,10 +267,22 @@ class DatabaseWriter:
                 if warning:
                     self.gone.append(name)
                     self._context.reporter.emit(warning)
-                    return None
+                    return
                 if not self._leave_out_damage(error, row, partly_stored=partly_stored):
                     self._prepare_retry(error, name, partly_stored=partly_stored)
-                rows = [row]
+                shared = None
+
+    def _attempt(self, row: Row, shared: SharedDump | RunFailed | None) -> _DumpedDatabase:
+        """Write the content of a database: from a `shared` session, or else from a pg_dump of its own."""
+        name = str(row["datname"])
+        if isinstance(shared, RunFailed):
+            raise shared
+        if shared:
+            return self._with_catalog(name, self._store(name, shared), shared.results)
+        if name in self._one_session:
+            return self._dump_in_one_session(row)
+        content, appendix = self._run_pg_dump(self._describe(row))
+        return self._with_catalog(name, content, parse_catalog_results(self._source.login, appendix))
 
     def _leave_out_damage(self, error: HastewardError, row: Row, *, partly_stored: bool) -> bool:
         """Return whether damaged tables have caused `error`. If so, the next attempt leaves out their rows.
@@ -254,7 +323,7 @@ class DatabaseWriter:
         """Prepare another attempt to dump the database `name`, or raise if a retry cannot help.
 
         A schema change or a lock timeout is retried a limited number of times. A lack of sessions is retried
-        with fewer sessions. `partly_stored` means that the failed attempt's output has reached the sink.
+        with one session. `partly_stored` means that the failed attempt's output has reached the sink.
         """
         if schema_change_in(error) and not self._keeps_changing(name):
             self._prepare_retry_after_change(error, name, partly_stored=partly_stored)
@@ -267,10 +336,6 @@ class DatabaseWriter:
         session_problem = session_problem_in(error)
         if partly_stored or name in self._one_session or not session_problem:
             raise self._explain_failure(error, name) from error
-        # First stop dumping databases in parallel. If that is not enough, give up the catalog's session.
-        if self._width > 1:
-            self._width = 1
-            return
         self._one_session.add(name)
         text = f"database {name} gets one session at a time, so its catalog is read before and"
         self._warn(
@@ -340,23 +405,15 @@ class DatabaseWriter:
         )
         return creation.sql(row["labels"] or (), converted=converted)
 
-    def _dump_in_snapshot(self, rows: Sequence[Row]) -> _DumpedDatabase:
-        """Dump the first database in `rows`, and read its catalog in the same snapshot.
+    def _describe(self, row: Row) -> DatabaseDump:
+        """Return what to dump of a database, with the catalog queries for its snapshot."""
+        name = str(row["datname"])
+        statements = list(self._catalog_statements(name).values())
+        tables = self._excluded_in(name).tables
+        return database_dump(row, self._options, without_rows=tables, statements=statements)
 
-        To save time, the dumps of the next databases are started too. A dump holds its locks while it waits
-        for its turn, so it starts early only if its database and all before it in `rows` are small.
-        """
-
-        def may_wait(row: Row) -> bool:
-            """Return whether a database's dump may overlap with others: it is small and gets two sessions."""
-            return (row["bytes"] or 0) <= _SMALL_DATABASE_BYTES and row["datname"] not in self._one_session
-
-        for row in (rows[0], *takewhile(may_wait, rows)):
-            if row["datname"] not in self._running:
-                self._start_dump(row, list(self._catalog_statements(row["datname"]).values()))
-        name = str(rows[0]["datname"])
-        content, appendix = self._receive(name)
-        results = parse_catalog_results(self._source.login, appendix)
+    def _with_catalog(self, name: str, content: _Content, results: Sequence[Any]) -> _DumpedDatabase:
+        """Add to a database's `content` the `results` of the catalog queries in its snapshot."""
         catalog = dict(zip(self._catalog_statements(name), results, strict=True))
         # An object without a name was dropped since the snapshot. An error with `CHANGED` causes a retry.
         if nameless := [kind.lower() for kind, name, _ in catalog["owners"] if name is None]:
@@ -381,8 +438,7 @@ class DatabaseWriter:
             return dict(zip(queries, results, strict=True))
 
         before = read_catalog()
-        self._start_dump(row, statements=())
-        content, _ = self._receive(name)
+        content, _ = self._run_pg_dump(replace(self._describe(row), statements=()))
         after = read_catalog()
         # Each entry is "STATE table NAME", and STATE changes when the table is rewritten or truncated.
         changed = sorted(set(before["tables"]) - set(after["tables"]))
@@ -391,56 +447,45 @@ class DatabaseWriter:
             raise RunFailed(f"{CHANGED} {some(changed_tables)}")
         return _DumpedDatabase(content, catalog=after, before=before)
 
-    def _start_dump(self, row: Row, statements: Sequence[str]) -> None:
-        """Start pg_dump for a database without reading its output. `statements` run in its snapshot."""
-        context = self._context
-        source = self._source
-        name = str(row["datname"])
-        tables = self._excluded_in(name).tables
-        command = dump_command(
-            context, source.login, row, self._options, without_rows=tables, statements=statements
-        )
-        download = start_download(
-            context,
-            command.place,
-            command.argv,
-            what=f"the dump of database {name}",
-            algorithm=self._globals.algorithm,
-            memory_limit=source.memory_limit,
-            feed=command.feed,
-        )
-        stack = ExitStack()
-        self._running[name] = stack, stack.enter_context(download)
-
-    def _receive(self, name: str) -> tuple[_Content, bytes]:
-        """Store the output of the pg_dump that was started for the database `name`.
+    def _run_pg_dump(self, dump: DatabaseDump) -> tuple[_Content, bytes]:
+        """Make a `dump` in a stream of its own, and store it.
 
         Return its measurements, and the results of the catalog queries, which follow it in the same stream.
         """
-        stack, started = self._running.pop(name)
-        row_sizes = RowSizes()
-        recorder = SpanRecorder(row_sizes.take)
+        command = dump_command(self._context, self._source.login, dump)
+        measures = _Measures()
         appendix = bytearray()
-        with stack:
+        with start_download(
+            self._context,
+            command.place,
+            command.argv,
+            what=f"the dump of database {dump.name}",
+            algorithm=self._globals.algorithm,
+            memory_limit=self._source.memory_limit,
+            feed=command.feed,
+        ) as started:
             self._writer.receive(
                 "database",
-                name,
+                dump.name,
                 started,
-                end_marker=_END_MARKER,
+                end_marker=END_MARKER,
                 closing=closing_length,
                 title=title,
-                watch=recorder.write,
+                watch=measures.write,
                 appendix=appendix.extend,
             )
-        tables: TablesEntry = row_sizes.entry() if recorder.has_understood else {}
-        return _Content(list(map(str, recorder.spans())), tables), bytes(appendix)
+        return measures.content(), bytes(appendix)
 
-    def _end_running(self) -> None:
-        """Stop all dumps that were started but not received, even if stopping one of them fails."""
-        with ExitStack() as cleanup:
-            while self._running:
-                _, (stack, _) = self._running.popitem()
-                cleanup.push(stack)
+    def _store(self, name: str, dump: SharedDump) -> _Content:
+        """Store the `dump` of the database `name` from a shared session, and return its measurements."""
+        measures = _Measures()
+        place = self._source.login.place
+        with self._writer.range(
+            "database", name, place, title=title, closing=closing_length, watch=measures.write
+        ) as write:
+            while dump.pieces:
+                write(dump.pieces.popleft())
+        return measures.content()
 
     def _finish_database(self, row: Row, dumped: _DumpedDatabase) -> DatabaseEntry:
         """Write the sequences and privileges that follow a database's content; return its manifest entry."""

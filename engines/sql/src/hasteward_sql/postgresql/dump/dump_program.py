@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from typing import Any, Final
 
 from hasteward import EngineContext, Question
@@ -31,6 +32,8 @@ from hasteward_sql.postgresql.names import AIDS_SCHEMA, NEW_PREFIX, OLD_PREFIX
 
 #: the timeout of each catalog query
 CATALOG_TIMEOUT_SECONDS: Final = 120
+#: near the end of every complete dump
+END_MARKER: Final = b"-- PostgreSQL database dump complete"
 #: begins the line of a failed attempt that names the objects
 CHANGED: Final = "rewritten, renamed or dropped meanwhile:"
 #: Adds the tables on standard input, up to an empty line: the arguments of an exec are limited to 8 KiB.
@@ -54,9 +57,27 @@ r=$(T; : | {
 }) && exit "${r:-1}"
 """
 #: Prints "true" if nothing has changed, or else the changes to stderr, through cat: psql 12 has no \warn.
-_CHECK_CHANGES = (
+CHECK_CHANGES: Final = (
     f"\\gset\n\\if :same\n\\echo true\n\\else\n\\o |cat >&2\n\\qecho {CHANGED} :changed\n\\o\n\\endif\n"
 )
+#: Compares the objects of the snapshot with the current ones. It is left unterminated, so that it runs only
+#: when `CHECK_CHANGES` follows, after pg_dump has taken its locks.
+COMPARE: Final = "COMMIT \\; EXECUTE changes(:'objects')\n"
+
+
+@dataclass(frozen=True, slots=True)
+class DatabaseDump:
+    """What to dump of the database `name`.
+
+    `argv` is pg_dump's command, and `table_patterns` name the tables whose rows it must leave out.
+    `watch_script` lists the objects for `COMPARE`. `statements` are the catalog queries for its snapshot.
+    """
+
+    name: str
+    argv: Sequence[str]
+    table_patterns: Sequence[str]
+    watch_script: str
+    statements: Sequence[str]
 
 
 def content_argv(database: str, encoding: str) -> list[str]:
@@ -68,62 +89,65 @@ def content_argv(database: str, encoding: str) -> list[str]:
     return ["pg_dump", *plain, *(f"--exclude-schema={pattern}" for pattern in our_schemas)]
 
 
-def dump_command(
-    context: EngineContext,
-    login: Login,
-    row: Mapping[str, Any],
-    options: Sequence[str],
-    *,
-    without_rows: Sequence[Name],
-    statements: Sequence[str],
-) -> Question:
-    """Return the command that dumps the database in `row`, together with its standard input.
+def database_dump(
+    row: Mapping[str, Any], options: Sequence[str], *, without_rows: Sequence[Name], statements: Sequence[str]
+) -> DatabaseDump:
+    """Describe the dump of the database in `row`. `options` are for pg_dump.
 
-    A second session runs the catalog queries in `statements` in pg_dump's snapshot. Without `statements`,
-    pg_dump runs alone. `options` are for pg_dump.
+    Tables that are dumped `without_rows` are not watched for changes.
     """
     name = str(row["datname"])
     encoding = str(row["encoding_name"])
-    # The tables to dump `without_rows` go on standard input, because the arguments of an exec are limited.
-    # The shell reads them up to an empty line, and pg_dump expects them in the database's encoding.
-    listed = "".join(f"{identifier(schema)}.{identifier(table)}\n" for schema, table in without_rows)
-    feed = decoded(f"{listed}\n".encode(codec_of(encoding), "surrogateescape"))
     if LARGE_OBJECTS in without_rows:
         options = [*options, "--no-blobs"]
-    if statements:
-        psql = ["psql", "-XAtq", "-vON_ERROR_STOP=1", *login.options, "-d", utf8_conninfo(name)]
-        shell = [_WITHOUT_ROWS + _IN_SNAPSHOT, "sh", shlex.join(psql), _CHECK_CHANGES]
+    # pg_dump expects the names in the database's encoding.
+    patterns = [
+        decoded(f"{identifier(schema)}.{identifier(table)}".encode(codec_of(encoding), "surrogateescape"))
+        for schema, table in without_rows
+    ]
+    watch_script = (
+        "DEALLOCATE ALL;\n"  # a pooler need not reset its sessions
+        f"PREPARE changes AS {changes_sql(without_rows)};\nEXECUTE changes('{{}}') \\gset\n"
+    )
+    argv = [*content_argv(name, encoding), *options]
+    return DatabaseDump(name, argv, patterns, watch_script, [sql.strip() for sql in statements])
+
+
+def dump_command(context: EngineContext, login: Login, dump: DatabaseDump) -> Question:
+    """Return the command that makes one `dump`, together with its standard input.
+
+    A second session runs the catalog queries in pg_dump's snapshot. If there are none, pg_dump runs alone.
+    """
+    # The tables to dump without rows go on standard input, because the arguments of an exec are limited.
+    # The shell reads them up to an empty line.
+    feed = "".join(f"{pattern}\n" for pattern in dump.table_patterns) + "\n"
+    if dump.statements:
+        shell = [_WITHOUT_ROWS + _IN_SNAPSHOT, "sh", psql_command(login, dump.name), CHECK_CHANGES]
+        queries = "".join(f"{sql};\n\\echo ,\n" for sql in dump.statements)
         # The password comes twice: for the shell to pass to pg_dump, and as `login.feed` for psql.
-        feed += f"{login.password}\n{login.feed}{_catalog_script(login, statements, without_rows)}"
+        feed += f"{login.password}\n{login.feed}{snapshot_script(login)}{dump.watch_script}{queries}{COMPARE}"
     else:
         shell = [f'{_WITHOUT_ROWS}exec "$@"', "sh"]
         feed += login.feed
+    return Question(login.place, shell_command(context, login, *shell, *dump.argv), feed)
+
+
+def shell_command(context: EngineContext, login: Login, script: str, *arguments: str) -> list[str]:
+    """Return the command that runs `script` in the environment of a dump's client programs."""
     # server messages are parsed, so they must be in English
-    argv = [*environment(context, "lc_messages=C", *login.settings, login=login), "sh", "-c", *shell]
-    return Question(login.place, [*argv, *content_argv(name, encoding), *options], feed)
+    variables = environment(context, "lc_messages=C", *login.settings, login=login)
+    return [*variables, "sh", "-c", script, *arguments]
 
 
-def _catalog_script(login: Login, statements: Sequence[str], without_rows: Sequence[Name]) -> str:
-    """Return the psql script that exports a snapshot for pg_dump and runs the catalog `statements` in it.
+def psql_command(login: Login, database: str) -> str:
+    """Return the shell command for the psql that runs beside pg_dump."""
+    return shlex.join(["psql", "-XAtq", "-vON_ERROR_STOP=1", *login.options, "-d", utf8_conninfo(database)])
 
-    The snapshot's name reaches pg_dump through descriptor 5. The script also detects schema changes: the
-    query ``changes`` lists the objects in the snapshot, and after COMMIT compares that list with the current
-    objects. Tables that are dumped `without_rows` are not watched.
 
-    The comparison is left unterminated, so that it runs only when the shell appends `_CHECK_CHANGES`, after
-    pg_dump has taken its locks.
-    """
-    return "".join(
-        [
-            read_only_session(login, CATALOG_TIMEOUT_SECONDS),
-            ANY_BYTES,
-            "BEGIN ISOLATION LEVEL REPEATABLE READ;\nSELECT pg_export_snapshot() \\g /dev/fd/5\n",
-            "DEALLOCATE ALL;\n",  # a pooler need not reset its sessions
-            f"PREPARE changes AS {changes_sql(without_rows)};\nEXECUTE changes('{{}}') \\gset\n",
-            *(f"{sql.strip()};\n\\echo ,\n" for sql in statements),
-            "COMMIT \\; EXECUTE changes(:'objects')\n",
-        ]
-    )
+def snapshot_script(login: Login) -> str:
+    """Return the psql script that exports a snapshot, whose name reaches pg_dump through descriptor 5."""
+    export = "BEGIN ISOLATION LEVEL REPEATABLE READ;\nSELECT pg_export_snapshot() \\g /dev/fd/5\n"
+    return read_only_session(login, CATALOG_TIMEOUT_SECONDS) + ANY_BYTES + export
 
 
 def parse_catalog_results(login: Login, appendix: bytes) -> list[Any]:

@@ -6,19 +6,19 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from hasteward import (
-    Captured,
     DumpSink,
     EngineContext,
     Progress,
-    Question,
     RunFailed,
     SectionWriter,
     Warned,
+    capture,
+    capture_each,
     end_orphans,
 )
 from hasteward_sql.parallel import choose_session_count, machine_question, read_machine
-from hasteward_sql.postgresql.collect.catalog import ServerGlobals, parameters_query
-from hasteward_sql.postgresql.collect.client import Login, Query, environment, json_query, one_line, run_each
+from hasteward_sql.postgresql.collect.catalog import ServerGlobals, parameter_grants_sql
+from hasteward_sql.postgresql.collect.client import Login, environment, one_line, query
 from hasteward_sql.postgresql.collect.programs import without_wrapper
 from hasteward_sql.postgresql.collect.replica import listed_in
 from hasteward_sql.postgresql.dump import gaps
@@ -37,7 +37,7 @@ from hasteward_sql.postgresql.facts.excluded_rows import shown
 from hasteward_sql.postgresql.facts.manifest import Catalog
 from hasteward_sql.postgresql.facts.memberships import membership_entry
 
-#: Up to this number of databases, preparing a parallel dump costs more time than it saves.
+#: Up to this number of databases, preparing shared sessions costs more time than it saves.
 _FEW_DATABASES = 4
 _MAX_PARALLEL_DUMPS = 4
 #: free connections for our role, and the bytes of the shared buffers
@@ -77,11 +77,13 @@ def write(
     _warn_of_globals(context, found)
     major = source.release.major
     login = without_wrapper(context, replace(source.login, major=major), major)
-    width = _parallel_dump_count(context, login) if len(choice.databases) > _FEW_DATABASES else 1
-    options = _options_query(context, login)
-    parameters = parameters_query(context, login, major)
-    run_each(context, options, parameters)
-    pg_dump_options = options.result()
+    pg_dump_options = _pg_dump_options(context, login)
+    # Behind a pooler, sessions would wait for each other if the pool were full.
+    shares_sessions = len(choice.databases) > _FEW_DATABASES and not login.pooled
+    capacity_sql = _CAPACITY if shares_sessions else "NULL"
+    facts_sql = f"SELECT json_build_array(({parameter_grants_sql(major)}), ({capacity_sql}))"
+    parameter_grants, capacity = query(context, login, facts_sql)
+    width = _session_count(context, login, *capacity) if shares_sessions else 0
     if not choice.unlogged_rows:
         pg_dump_options.append("--no-unlogged-table-data")
     databases = DatabaseWriter(
@@ -104,7 +106,6 @@ def write(
             entries[database]["unlogged"] = listed_in(database, unlogged)
         for damage in databases.damaged.get(database, ()):
             reporter.emit(gaps.unread_table_gap(database, damage))
-    parameter_grants = parameters.result() if parameters else []
     # The settings for all roles come last, so that they do not affect the load when the dump is replayed.
     writer.text("everybody", "", global_settings_sql(found.settings, parameter_grants, found.superuser))
     catalog = catalog_entry(found, parameter_grants, entries)
@@ -128,18 +129,13 @@ def _add_omissions(catalog: Catalog, choice: Choice) -> None:
         catalog["unseen"] = list(choice.unseen)
 
 
-def _parallel_dump_count(context: EngineContext, login: Login) -> int:
-    """Return how many databases to dump in parallel, given the free connections, cores and memory.
+def _session_count(context: EngineContext, login: Login, connections: int, buffers: int) -> int:
+    """Return how many sessions the small databases share, given the free `connections`, cores and memory.
 
-    Behind a pooler it is one, because the dumps would wait for each other if the pool were full.
+    `buffers` is the size of the server's cache in bytes.
     """
-    if login.pooled:
-        return 1
-    capacity = json_query(context, login, _CAPACITY)
-    measured = Query(machine_question(login.place), lambda answer: answer)
-    run_each(context, capacity, measured)
-    connections, buffers = capacity.result()
-    machine = read_machine(context, login.place, measured.result(), buffers=buffers)
+    (answer,) = capture_each(context, [machine_question(login.place)])
+    machine = read_machine(context, login.place, answer, buffers=buffers)
     # Each dump takes two connections. One of the dumps mostly waits for its turn, and so needs no core.
     return choose_session_count(
         0,  # no number was asked for
@@ -173,28 +169,22 @@ def _warn_of_globals(context: EngineContext, server_globals: ServerGlobals) -> N
         context.reporter.emit(Warned("dump.tablespaces", text))
 
 
-def _options_query(context: EngineContext, login: Login) -> Query[list[str]]:
-    """Return a query whose result is the list of options for every run of pg_dump.
-
-    It runs ``pg_dump --help``, to learn whether this version has ``--restrict-key``.
-    """
-
-    def parse(answer: Captured) -> list[str]:
-        if answer.exit_status != 0:
-            raise RunFailed(
-                f"pg_dump --help in {login} exited with {answer.exit_status}: {one_line(answer.stderr)}",
-                hint="install pg_dump there",
-                code="dump.no_pg_dump",
-            )
-        lock = f"--lock-wait-timeout={round(context.tuning.lock_seconds * 1000)}"
-        options = [*login.options, lock]
-        if login.pooled:
-            # A pooler drops our startup settings. pg_dump sets most of them itself, but not the role.
-            options.append("--role=none")
-        key = "".join(letter for letter in context.run.id if letter.isascii() and letter.isalnum())
-        # Newer versions guard their output against psql commands with a key, which must be alphanumeric.
-        if b"--restrict-key" in answer.stdout and key:
-            options.append(f"--restrict-key={key}")  # instead of a random key for each database
-        return options
-
-    return Query(Question(login.place, [*environment(context, login=login), "pg_dump", "--help"]), parse)
+def _pg_dump_options(context: EngineContext, login: Login) -> list[str]:
+    """Return the options for every run of pg_dump. Its help tells whether it has ``--restrict-key``."""
+    answer = capture(context, login.place, [*environment(context, login=login), "pg_dump", "--help"])
+    if answer.exit_status != 0:
+        raise RunFailed(
+            f"pg_dump --help in {login} exited with {answer.exit_status}: {one_line(answer.stderr)}",
+            hint="install pg_dump there",
+            code="dump.no_pg_dump",
+        )
+    lock = f"--lock-wait-timeout={round(context.tuning.lock_seconds * 1000)}"
+    options = [*login.options, lock]
+    if login.pooled:
+        # A pooler drops our startup settings. pg_dump sets most of them itself, but not the role.
+        options.append("--role=none")
+    key = "".join(letter for letter in context.run.id if letter.isascii() and letter.isalnum())
+    # Newer versions guard their output against psql commands with a key, which must be alphanumeric.
+    if b"--restrict-key" in answer.stdout and key:
+        options.append(f"--restrict-key={key}")  # instead of a random key for each database
+    return options

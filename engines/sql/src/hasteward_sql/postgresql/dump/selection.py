@@ -272,17 +272,24 @@ def require_not_swapped(context: EngineContext, login: Login, found: ServerGloba
 
 def _read_access(context: EngineContext, login: Login, choice: Choice) -> dict[str, _Access]:
     """Return what the login can read in each of the chosen databases to which it can connect."""
-    access = {}
-    for row in choice.databases:
-        name = str(row["datname"])
-        if row["bytes"] is None or _is_being_loaded(row):  # the size is known if we have CONNECT
-            continue
-        try:
-            access[name] = _Access(**query(context, login, _ACCESS_SQL, database=name, seconds=_SECONDS))
-        except RunFailed as error:
-            if "pg_hba.conf" not in error.message:
-                raise
-    return access
+    # The size is known if we have CONNECT.
+    rows = [row for row in choice.databases if row["bytes"] is not None and not _is_being_loaded(row)]
+    return _read_access_in(context, login, [str(row["datname"]) for row in rows]) if rows else {}
+
+
+def _read_access_in(context: EngineContext, login: Login, names: Sequence[str]) -> dict[str, _Access]:
+    """Ask all databases with one psql. If pg_hba.conf closes one of them, ask each by itself."""
+    asked = [(name, (_ACCESS_SQL,)) for name in names]
+    try:
+        answers = json_queries(context, login, asked, seconds=_SECONDS).run(context)
+    except RunFailed as error:
+        if "pg_hba.conf" not in error.message:
+            raise
+        access: dict[str, _Access] = {}
+        for name in names if len(names) > 1 else ():
+            access |= _read_access_in(context, login, [name])
+        return access
+    return {name: _Access(**answer) for name, (answer,) in zip(names, answers, strict=True)}
 
 
 def _is_being_loaded(row: Row) -> bool:
