@@ -40,11 +40,6 @@ class Console:
         with urllib.request.urlopen(urllib.request.Request(self.url + path, data, headers)) as answer:  # noqa: S310 (ours)
             return answer.read()
 
-    def page(self, path: str) -> Taken:
-        with metered() as usage:
-            self.call(path)
-        return Taken(usage.wall, usage.cpu, usage.processes)
-
     def carry_out(self, action: str, cluster: str, **form: str) -> Taken:
         """Ask for a plan, confirm it, and follow the run to its end."""
         with metered() as usage:

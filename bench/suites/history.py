@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import ExitStack
 from functools import partial
 
 from host_setup import configured, console
+from machine import metered
 from mariadb_server import Server, started
 from measure import Taken, hasteward, run
 from shapes import MARIADB, ORDERS, application
@@ -39,9 +41,10 @@ def listing(server: Server) -> Taken:
 
 
 def console_page(environment: dict[str, str]) -> Taken:
-    """A console keeps what it has read, so each run has a new one."""
-    with console(environment, "shop") as served:
-        return served.page("/cluster?name=shop")
+    """A console keeps what it has read, so each run starts a new one, and includes its first reading."""
+    with ExitStack() as running, metered() as usage:
+        running.enter_context(console(environment, "shop")).call("/cluster?name=shop")
+    return Taken(usage.wall, usage.cpu, usage.processes)
 
 
 def comparisons(trial: Trial) -> Iterator[Comparison]:
@@ -62,7 +65,7 @@ def comparisons(trial: Trial) -> Iterator[Comparison]:
             ours = partial(hasteward, *argv, **environment)
             yield from trial.against(f"{work}, {snapshots:,} snapshots", ours, LISTING, plain)
         page = partial(console_page, environment)
-        yield from trial.against(f"console page, {snapshots:,} snapshots", page, LISTING, plain)
+        yield from trial.against(f"a console's first page, {snapshots:,} snapshots", page, LISTING, plain)
 
         clusters = trial.amount(small=2, usual=100)
         fleet = partial(hasteward, "get", "status", "--fleet", **saved(trial, server, snapshots, clusters))
