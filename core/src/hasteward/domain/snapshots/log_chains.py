@@ -205,7 +205,7 @@ class LogChain:
         usable = {
             entry.snapshot.tags.run: entry
             for entry in self.base_backups or listing
-            if entry.proven and not entry.damaged
+            if entry.snapshot.tags.run in self._bases_by_run and entry.proven and not entry.damaged
             if _is_backup(entry.snapshot) and cluster_of(entry.snapshot) == self.cluster
         }
         return [(base, usable[base.run]) for base in self.named_bases if base.run in usable]

@@ -35,12 +35,12 @@ class ReachablePart:
         """
         naming = next(stored for stored in self.chain.pieces if stored.piece.base == base)
         pieces = self.part.pieces
-        offsets = (stored.piece.offset_of(base.position) for stored in pieces)
-        holding = [index for index, offset in enumerate(offsets) if offset is not None]
+        naming_index = next((index for index, stored in enumerate(pieces) if stored is naming), len(pieces))
         # All pieces of an idle log hold the same position, and only the later ones are needed.
-        naming_index = pieces.index(naming) if naming in pieces else len(pieces)
-        start = max((index for index in holding if index <= naming_index), default=naming_index)
-        return list(dict.fromkeys((*pieces[start:], naming)))
+        earlier = reversed(range(min(naming_index + 1, len(pieces))))
+        holding = (index for index in earlier if pieces[index].piece.offset_of(base.position) is not None)
+        needed = list(pieces[next(holding, naming_index) :])
+        return needed if naming_index < len(pieces) else [*needed, naming]
 
 
 def reachable_parts(chain: LogChain, listing: Iterable[SnapshotEntry]) -> list[ReachablePart]:

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
 from hasteward.app.output.document import Result
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter, SnapshotType
-from hasteward.domain.snapshots.log_chains import log_chains
+from hasteward.domain.snapshots.log_chains import cluster_of, log_chains
 from hasteward.domain.snapshots.log_histories import LogHistory, log_histories
 from hasteward.domain.snapshots.relation import is_same_server
 
@@ -38,7 +39,12 @@ def log_periods(
     """
     if wanted.type not in {"", SnapshotType.BACKUP}:
         return ()
-    chains = [chain for chain in log_chains(snapshots) if wanted.matches_cluster(chain.cluster)]
+    subjects = {snapshot.tags.subject for snapshot in snapshots if snapshot.tags.logs}
+    others = {subject for subject in subjects if not wanted.matches_cluster(subject)}
+    chains = log_chains([each for each in snapshots if not (each.tags.logs and each.tags.subject in others)])
+    backups: dict[str, list[SnapshotEntry]] = defaultdict(list)
+    for entry in listing:
+        backups[cluster_of(entry.snapshot)].append(entry)
     shown: list[LogHistory] = []
     for history in log_histories(chains):
         chain = history.newest
@@ -47,9 +53,10 @@ def log_periods(
         is_newest = not any(
             is_same_server(later.last_snapshot.identifiers, identifiers) for later in same_name
         )
-        if is_newest or history.reachable_parts(listing):
+        if is_newest or history.reachable_parts(backups[chain.cluster]):
             shown.append(history)
-    return tuple(sorted((_period(history, listing) for history in shown), key=lambda row: row.cluster))
+    periods = (_period(history, backups[history.newest.cluster]) for history in shown)
+    return tuple(sorted(periods, key=lambda row: row.cluster))
 
 
 def _period(history: LogHistory, listing: Sequence[SnapshotEntry]) -> LogPeriodData:

@@ -58,7 +58,7 @@ def decide_logs(
 
     A piece whose tags this version cannot read is left alone.
     """
-    pieces = [snapshot for snapshot in snapshots if LogPiece.of(snapshot)]
+    pieces = [snapshot for snapshot in snapshots if snapshot.tags.type == SnapshotType.LOGS]
     decision = LogDecision()
     if not pieces:
         return decision
@@ -67,17 +67,19 @@ def decide_logs(
         views.append([snapshot for snapshot in snapshots if snapshot.tags.type != SnapshotType.DAMAGE])
     needed: set[str] = set()
     current: set[str] = set()
+    superseded: set[str] = set()
     for view in views:
         for logs in _cluster_logs(view, policy_of, now):
             logs.keep(needed, decision.bases)
             for chain in logs.history.chains:
                 current.update(stored.snapshot.id for stored in chain.pieces)
+                superseded.update(snapshot.id for snapshot in chain.superseded)
     for piece in pieces:
         if piece.id in needed:
             decision.kept.append(piece)
         elif piece.id in current:
             decision.removed.append(piece)
-        else:
+        elif piece.id in superseded:
             decision.superseded.append(piece)
     return decision
 
@@ -86,13 +88,12 @@ def decide_base_backups(
     base_backups: Sequence[SnapshotEntry], snapshots: Sequence[Snapshot], now: datetime
 ) -> list[PruneDecision]:
     """Remove base backups, unless they still wait for their logs. `keep_bases` keeps those that logs need."""
-    if not base_backups:
-        return []
-    named = {piece.base.run for piece in map(LogPiece.of, snapshots) if piece}
+    backups = (entry.snapshot for entry in base_backups)
+    recent = {backup.id for backup in backups if now - (backup.ended or backup.time) < _UNNAMED_PERIOD}
+    named = {piece.base.run for piece in map(LogPiece.of, snapshots) if piece} if recent else set()
     decisions = []
     for entry in base_backups:
-        backup = entry.snapshot
-        waits = backup.tags.run not in named and now - (backup.ended or backup.time) < _UNNAMED_PERIOD
+        waits = entry.snapshot.id in recent and entry.snapshot.tags.run not in named
         reason = "base backup that waits for its logs" if waits else "base backup that no kept logs need"
         decisions.append(PruneDecision((entry,), kept=waits, reasons=(reason,)))
     return decisions
