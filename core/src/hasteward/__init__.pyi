@@ -170,14 +170,14 @@ from .domain.backups.contents import Item as Item
 
 # Undoing a restore
 from .ports.context import PutBack as PutBack
-from .domain.restore.history import Restores as Restores
-from .domain.restore.history import KeptBy as KeptBy
+from hasteward_kit.domain.restore_history import Restores as Restores
+from hasteward_kit.domain.restore_history import KeptBy as KeptBy
 from .domain.plan import EarlierRestores as EarlierRestores
-from .domain.restore.history import last_restore as last_restore
+from hasteward_kit.domain.restore_history import last_restore as last_restore
 from .domain.restore.server_share import ServerShare as ServerShare
 from .domain.restore.server_share import RunSubject as RunSubject
-from hasteward_kubernetes.lease import restores_on_lease as restores_on_lease
-from hasteward_kubernetes.lease import record_on_lease as record_on_lease
+from hasteward_kit.lease_history import restores_on_lease as restores_on_lease
+from hasteward_kit.lease_history import record_on_lease as record_on_lease
 from hasteward_kubernetes.lease import temporary_lease as temporary_lease
 from hasteward_kit.domain.kept_data import KeptData as KeptData
 from hasteward_kit.domain.kept_data import KeptKind as KeptKind

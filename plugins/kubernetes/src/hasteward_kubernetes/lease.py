@@ -23,7 +23,6 @@ from hasteward.domain.errors import HastewardError, Refused
 from hasteward.domain.events import Warned
 from hasteward.domain.kubernetes_objects import parse_timestamp
 from hasteward.domain.lock_holder import describe_holder, holder_facts, work_words
-from hasteward.domain.restore.history import Restores
 from hasteward.domain.suggestion import Hint, Suggestion, kubectl
 from hasteward.pipelines.common.waiting import Wait
 from hasteward.ports.context import EngineContext
@@ -33,7 +32,6 @@ DURATION_SECONDS = 60
 RENEW_SECONDS = 15
 #: the index of the start time in /proc/PID/stat, counted from the field after the command
 _START_TIME_FIELD = 19
-_RESTORES = "hasteward.prplanit.com/restores"
 #: the name of a Job's pod ends with this many random characters
 _POD_SUFFIX_LENGTH = 5
 
@@ -239,14 +237,6 @@ def lease_holder(kubernetes: Kubernetes, cluster: ClusterRef, now: datetime) -> 
     return holder if renewed is not None and abs(now - renewed) < duration else ""
 
 
-def restores_on_lease(context: EngineContext, cluster: ClusterRef) -> Restores:
-    """Read the history of restores from an annotation of the cluster's Lease.
-
-    This is for clusters that have no place of their own for the history that would survive a restore.
-    """
-    return Restores.read(lease_annotation(context, cluster, _RESTORES))
-
-
 def lease_annotation(context: EngineContext, cluster: ClusterRef, key: str) -> str:
     """Return an annotation of the cluster's Lease; "" if there is none."""
     try:
@@ -255,14 +245,6 @@ def lease_annotation(context: EngineContext, cluster: ClusterRef, key: str) -> s
         # A user who may not read the Lease cannot take it either, and so can only make a plan.
         return ""
     return str((lease["metadata"].get("annotations") or {}).get(key, ""))
-
-
-def record_on_lease(context: EngineContext, cluster: ClusterRef, restores: Restores) -> None:
-    """Store the history of restores on the cluster's Lease, where `restores_on_lease` reads it.
-
-    The Lease must be held.
-    """
-    annotate_lease(context, cluster, _RESTORES, restores.text)
 
 
 def annotate_lease(context: EngineContext, cluster: ClusterRef, key: str, text: str) -> None:

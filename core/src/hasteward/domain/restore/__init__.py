@@ -1,1 +1,1 @@
-"""What restores leave at their target: their history, kept data and skipped objects."""
+"""What restores leave at their target: kept data and skipped objects."""

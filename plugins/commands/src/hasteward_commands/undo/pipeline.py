@@ -11,7 +11,6 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, Refused, RunFailed
 from hasteward.domain.events import Warned
 from hasteward.domain.plan import EarlierRestores, GivenUp, Plan, Reversal, Step, outdated
-from hasteward.domain.restore.history import nothing_kept
 from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.pipelines.common.approval import guarded, with_shared_host
 from hasteward.pipelines.common.journal import load_journal
@@ -20,6 +19,7 @@ from hasteward.pipelines.repair.rollback import undo as undo_repair
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext, PutBack
 from hasteward.ports.kubernetes import ApiForbidden
+from hasteward_kit.domain.restore_history import nothing_kept
 
 
 def capabilities(engine: Engine) -> tuple[Capability, ...]:

@@ -19,7 +19,6 @@ from hasteward.domain.errors import (
     Refused,
     RunFailed,
 )
-from hasteward.domain.restore.history import is_soon_after
 from hasteward.domain.units import size
 from hasteward.ports.context import (
     EngineContext,
@@ -29,6 +28,7 @@ from hasteward.ports.host import Place
 from hasteward.ports.kubernetes import PodRef
 from hasteward.ports.reading import short
 from hasteward.streams.proof import Algorithm
+from hasteward_kit.domain.restore_history import is_soon_after
 from hasteward_kit.processes.questions import Captured, capture
 from hasteward_kit.processes.streaming import download, upload
 from hasteward_kit.simple.commands import REPORT, CommandEnd, Script, server_variables

@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import replace
 
 from hasteward.domain.plan import Plan
-from hasteward.domain.restore.history import KeptBy, Restores
 from hasteward.ports.context import EngineContext
 from hasteward.ports.host import Place
 from hasteward_kit.domain.kept_data import KeptData, KeptKind
+from hasteward_kit.domain.restore_history import KeptBy, Restores
 from hasteward_testing.toy.heal import tell
 from hasteward_testing.toy.tables import COPY
 

@@ -9,9 +9,9 @@ import pytest
 
 from hasteward.domain.errors import Refused
 from hasteward.domain.plan import EarlierRestores
-from hasteward.domain.restore.history import KeptBy, Restores, last_restore
 from hasteward.domain.restore.server_share import RunSubject, ServerShare
 from hasteward.domain.snapshots.selection import Selection
+from hasteward_kit.domain.restore_history import KeptBy, Restores, last_restore
 
 FIRST, SECOND, UNDO = (
     KeptBy("1", "first", undo=False),
