@@ -9,7 +9,14 @@ from logged_toy import started
 
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotType, entries
 from hasteward.domain.snapshots.log_chains import log_chains
-from hasteward.domain.snapshots.log_pieces import BreakRecord, ChainId, LogPiece, LogPosition
+from hasteward.domain.snapshots.log_pieces import (
+    BreakRecord,
+    ChainId,
+    EarlierRange,
+    LogPiece,
+    LogPosition,
+    LogRange,
+)
 
 
 def tagged(snapshot: Snapshot, **tags: str) -> Snapshot:
@@ -44,6 +51,20 @@ def test_a_position_outside_of_the_pieces_has_no_offset() -> None:
     (chain,) = started().chains
     file, offset = chain.last.base.position
     assert [chain.offset_of(LogPosition(file, offset + step)) for step in (-1, 0, 5)] == [None, 0, 5]
+
+
+def test_a_piece_with_several_files_has_the_positions_of_each() -> None:
+    piece, snapshot = started().chains[0].pieces[0]
+    earlier = (
+        EarlierRange(LogRange("a", 30, 50, "seam", {"k": "v"}), 27),
+        EarlierRange(LogRange("b", 0, 9), 9),
+    )
+    piece = replace(piece, earlier=earlier, range=LogRange("c", 0, 5), offset=100)
+    (chain,) = log_chains([tagged(snapshot, logs=piece.tag)])
+    assert (chain.last, piece.start, piece.end_offset) == (piece, ("a", 30), 134)
+    positions = [("a", 29), ("a", 31), ("b", 2), ("b", 10), ("c", 5)]
+    assert [chain.offset_of(LogPosition(*position)) for position in positions] == [None, 101, 122, None, 134]
+    assert LogPiece.of(tagged(snapshot, logs=piece.tag.replace("earlier=", "earlier=AAAA"))) is None
 
 
 def test_a_diverged_member_that_was_saved_in_the_run_of_a_base_is_no_base() -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import io
 from collections.abc import Sequence
-from dataclasses import fields, replace
+from dataclasses import fields
 from pathlib import Path
 from typing import BinaryIO
 
@@ -190,14 +190,6 @@ def test_the_files_of_overlapping_runs_stay_in_the_order_of_the_log() -> None:
     files = [saved.range.file for saved in saved_ranges(site.repository, site.chains[0], 1)]
     assert files == ["log.0001", "log.0002", "log.0002", "log.0003", "log.0004"]
     assert site.saved_rows() == site.rows
-
-
-def test_a_piece_whose_list_of_files_cannot_be_decoded_is_no_piece() -> None:
-    site = started()
-    rotate(site, 1)
-    snapshot = site.snapshot(site.save(piece_bytes=PIECE_BYTES).snapshot)
-    tags = replace(snapshot.tags, logs=snapshot.tags.logs.replace("earlier=", "earlier=AAAA"))
-    assert LogPiece.of(replace(snapshot, tags=tags)) is None
 
 
 @pytest.mark.parametrize("folder", ["/dev/shm", "/nonexistent"])
