@@ -8,7 +8,7 @@ from hasteward import DumpObject
 
 #: reads whole lines, and returns the incomplete last one
 Take = Callable[[bytes], bytes]
-#: a longer line is not copied again for each chunk, which would take hours for a row of 500 MB
+#: a longer line of a definition is not copied again for each chunk; rows are never carried over whole
 _LONG = 1024 * 1024
 
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
 from itertools import chain
 
 from hasteward import (
@@ -75,6 +77,7 @@ def compare_rows(
                 tables=tables,
                 # rows go on changing after a second backup, and comparing again would not help
                 checks_whole_rows=options.against is None,
+                read_value=storage.read_value,
             )
             for piece in chain(dialect.write_script(script), comparison.rows_for_review()):
                 options.script.write(piece)
@@ -130,7 +133,8 @@ class Comparison:
     def rows_for_review(self) -> Iterator[bytes]:
         """Yield the comments that end the script: the lost rows whose key may belong to another row now."""
         names = self._relations.parents_first(self._repairs)
-        return rows_for_review(self._dialect, [self._repairs[name] for name in names])
+        repairs = [self._repairs[name] for name in names]
+        return rows_for_review(self._dialect, repairs, self._rows.storage.read_value)
 
     def _find_differences(self, names: Sequence[TableName]) -> dict[TableName, Differences]:
         """Compare the rows of these tables. Skip a table that was not read or runs out of temporary space."""
@@ -192,6 +196,20 @@ class Comparison:
         return report.compared_table(self._dialect, self._repairs[name], is_branch=self._scope.is_branch)
 
 
+@dataclass(frozen=True, slots=True)
+class _Measurer:
+    """The `ValueKeeper` that only adds the long values of a `table` to its size."""
+
+    sizes: Counter[TableName]
+    table: TableName
+
+    def keep(self, piece: bytes) -> None:
+        self.sizes[self.table] += len(piece)
+
+    def name(self, stand_in: bytes) -> None:
+        """Do nothing: the value is not needed again."""
+
+
 def _unrelated_tables(
     context: EngineContext, dialect: Dialect, source: RestoreSource, options: CompareOptions
 ) -> Counter[TableName]:
@@ -207,7 +225,8 @@ def _unrelated_tables(
     def measure(table: TableName, lines: bytes) -> None:
         sizes[table] += len(lines)
 
-    tables = read_snapshot(context, dialect, source, dialect.reader(measure, lambda _table: True))
+    reader = dialect.reader(measure, lambda _table: True, partial(_Measurer, sizes))
+    tables = read_snapshot(context, dialect, source, reader)
     for table in resolve(dialect, tables, options).related:
         del sizes[table]
     return sizes

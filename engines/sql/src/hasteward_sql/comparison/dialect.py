@@ -8,11 +8,19 @@ from typing import Any, Protocol
 
 from hasteward import DumpProof, DumpSink, Manifest
 from hasteward_sql.comparison.tables import Column, Table, TableName
+from hasteward_sql.long_values import ReadValue, ValueKeeper
 
 #: Takes whole rows of a table, each with its line break. A value has one spelling, however it was dumped.
+#: A long value is replaced by its stand-in.
 TakeRows = Callable[[TableName, bytes], None]
+#: Returns what keeps the long values of a table; None if their stand-ins are enough.
+KeeperOf = Callable[[TableName], ValueKeeper | None]
 #: Dumps the live database through a `SectionWriter`. It may leave out the rows of the tables that are given.
 LiveDump = Callable[[DumpSink, Sequence[TableName]], DumpProof]
+
+
+def no_keeper(_table: TableName) -> None:
+    """The `KeeperOf` of a reader whose long values are only compared."""
 
 
 class DumpReader(Protocol):
@@ -76,12 +84,14 @@ class Script:
     `comments` open the file, and may contain any character. `tables` have parents before their children,
     except in circles; there may be none. If `checks_whole_rows`, an update stops the script when any column
     of its row differs from `Update.current`; otherwise only when a column differs that is put back.
+    `read_value` gives the values for which the rows have stand-ins.
     """
 
     database: str
     comments: tuple[str, ...]
     tables: tuple[TableScript, ...]
     checks_whole_rows: bool
+    read_value: ReadValue
 
 
 class Dialect(Protocol):
@@ -90,7 +100,9 @@ class Dialect(Protocol):
     def sections(self, manifest: Manifest) -> Collection[str]:
         """Return the keys of the sections to read. Raises InvalidInput if the snapshot lacks the database."""
 
-    def reader(self, take_rows: TakeRows, wants_rows: Callable[[TableName], bool]) -> DumpReader:
+    def reader(
+        self, take_rows: TakeRows, wants_rows: Callable[[TableName], bool], keeper_of: KeeperOf
+    ) -> DumpReader:
         """Return a dump reader that passes to `take_rows` the rows of the tables that `wants_rows` accepts.
 
         The reader that is created last reads the newer side of the comparison.
@@ -108,8 +120,10 @@ class Dialect(Protocol):
     def write_script(self, script: Script) -> Iterable[bytes]:
         """Return the SQL that performs the script's inserts and updates, in pieces."""
 
-    def literals(self, table: TableName, columns: Sequence[str], values: Sequence[bytes]) -> bytes:
-        """Return the `values` of a row as SQL literals on one line, with commas between them."""
+    def literals(
+        self, table: TableName, columns: Sequence[str], values: Sequence[bytes], read_value: ReadValue
+    ) -> Iterable[bytes]:
+        """Return the `values` of a row as SQL literals on one line, with commas between them, in pieces."""
 
     def client(self) -> tuple[str, ...]:
         """Return the client command that applies the script from its standard input."""

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from typing import Any
 
 from hasteward import EngineContext, Progress, RestoreSource, RunFailed, TableNote
 from hasteward_sql.comparison.dialect import Dialect, DumpReader
-from hasteward_sql.comparison.storage import MORE_SPACE, NoSpace, Spool, Storage
+from hasteward_sql.comparison.storage import MORE_SPACE, NoSpace, Spool, Storage, ValueStore
 from hasteward_sql.comparison.tables import Table, TableName
 
 _BLOCK = 256 * 1024
@@ -24,34 +25,65 @@ class StoredRows:
         self.storage = storage
         self.older: Side = defaultdict(lambda: Spool(storage))
         self.newer: Side = defaultdict(lambda: Spool(storage))
+        self._long_values: dict[TableName, ValueStore] = defaultdict(lambda: ValueStore(storage))
         #: the tables that were dropped from the comparison for lack of space, each with a note for the user
         self.given_up: dict[TableName, TableNote] = {}
 
     def append(self, side: Side, table: TableName, lines: bytes) -> None:
-        """Store rows of a table on one side of the comparison.
+        """Store rows of a table on one side of the comparison."""
+        self._store(table, lines, side[table].append)
 
-        While space is short, the largest table is dropped from the comparison. If that is this table, its
-        rows are discarded.
-        """
-        while table not in self.given_up:
-            try:
-                side[table].append(lines)
-            except NoSpace as error:
-                sizes = {name: self.size(name) for name in [*self.older, *self.newer]}
-                sizes[table] += len(lines)
-                self.give_up(max(sizes, key=sizes.__getitem__), error)
-            else:
-                return
+    def append_piece(self, table: TableName, value: int, piece: bytes) -> None:
+        """Store the next piece of a table's long value. `value` is a number from `Storage.new_id`."""
+        self._store(table, piece, partial(self._long_values[table].append, value))
+
+    def name_value(self, table: TableName, value: int, stand_in: bytes) -> None:
+        """Record the stand-in of a long value whose pieces are stored."""
+        if table not in self.given_up:
+            self._long_values[table].name(value, stand_in)
 
     def size(self, table: TableName) -> int:
         """Return the bytes of a table on both sides."""
-        return self.older[table].size + self.newer[table].size
+        return self.older[table].size + self.newer[table].size + self._long_values[table].size
 
     def give_up(self, table: TableName, error: NoSpace) -> None:
         """Free the space of a table, which is then not compared."""
         self.older[table].clear()
         self.newer[table].clear()
+        self._long_values[table].clear()
         self.given_up[table] = TableNote("rows.no_space", f"{error}; {MORE_SPACE}")
+
+    def _store(self, table: TableName, data: bytes, append: Callable[[bytes], None]) -> None:
+        """Pass `data` of a table to `append`.
+
+        While space is short, the largest table is dropped from the comparison. If that is this table, its
+        data is discarded.
+        """
+        while table not in self.given_up:
+            try:
+                append(data)
+            except NoSpace as error:
+                sizes = {name: self.size(name) for name in [*self.older, *self.newer, table]}
+                sizes[table] += len(data)
+                self.give_up(max(sizes, key=sizes.__getitem__), error)
+            else:
+                return
+
+
+class _Keeper:
+    """The `ValueKeeper` that stores the long values of one table."""
+
+    def __init__(self, rows: StoredRows, table: TableName) -> None:
+        self._rows = rows
+        self._table = table
+        self._value = rows.storage.new_id()
+
+    def keep(self, piece: bytes) -> None:
+        self._rows.append_piece(self._table, self._value, piece)
+
+    def name(self, stand_in: bytes) -> None:
+        self._rows.name_value(self._table, self._value, stand_in)
+        self._value = self._rows.storage.new_id()
 
 
 class Loader:
@@ -107,7 +139,7 @@ class Loader:
         self.position = 0
         self._table: TableName = ()
         self._buffer = bytearray()
-        self._reader = self._dialect.reader(self._take_rows, self._wants_rows)
+        self._reader = self._dialect.reader(self._take_rows, self._wants_rows, partial(_Keeper, self._rows))
 
     def _take_rows(self, table: TableName, lines: bytes) -> None:
         """Buffer rows from the reader, so that they are stored in large blocks of one table each."""

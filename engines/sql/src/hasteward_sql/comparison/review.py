@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from hasteward import counted
 from hasteward_sql.comparison.dialect import Dialect
 from hasteward_sql.comparison.repairs import TableRepair
+from hasteward_sql.long_values import ReadValue
 
 _OPENING = (
     "The rows below are NOT put back: their key, or that of their parent, may belong to another row now.",
@@ -14,7 +15,9 @@ _OPENING = (
 )
 
 
-def rows_for_review(dialect: Dialect, repairs: Sequence[TableRepair]) -> Iterator[bytes]:
+def rows_for_review(
+    dialect: Dialect, repairs: Sequence[TableRepair], read_value: ReadValue
+) -> Iterator[bytes]:
     """Yield comment lines with the snapshot's values of these rows, one row on each line."""
     repairs = [repair for repair in repairs if repair.for_review]
     if not repairs:
@@ -27,7 +30,9 @@ def rows_for_review(dialect: Dialect, repairs: Sequence[TableRepair]) -> Iterato
         yield _comment(f"{counted(repair.for_review, 'lost row')} of {dialect.shown(repair.table.name)}")
         yield _comment(f"Columns: {', '.join(pair.names)}")
         for row in repair.rows_for_review():
-            yield b"-- (%b),\n" % dialect.literals(pair.newer.name, pair.names, row)
+            yield b"-- ("
+            yield from dialect.literals(pair.newer.name, pair.names, row, read_value)
+            yield b"),\n"
 
 
 def _comment(text: str) -> bytes:

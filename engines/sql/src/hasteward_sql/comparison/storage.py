@@ -11,7 +11,7 @@ from hashlib import blake2b
 from itertools import count
 from typing import Final
 
-from hasteward import DependencyError, rounded_size
+from hasteward import DependencyError, Unproven, rounded_size
 
 MORE_SPACE: Final = "set TMPDIR to a folder with space for three plain dumps of the database"
 #: /tmp is often in memory
@@ -28,6 +28,9 @@ PRAGMA locking_mode = EXCLUSIVE;
 BEGIN;
 CREATE TABLE blocks (spool INTEGER, lines BLOB);
 CREATE INDEX blocks_by_spool ON blocks (spool);
+CREATE TABLE pieces (store INTEGER, value INTEGER, piece BLOB);
+CREATE INDEX pieces_by_value ON pieces (store, value);
+CREATE TABLE stand_ins (stand_in BLOB, store, value, PRIMARY KEY (stand_in, store)) WITHOUT ROWID;
 CREATE TABLE members (set_id INTEGER, digest BLOB, PRIMARY KEY (set_id, digest)) WITHOUT ROWID;
 """
 #: The disk may be that of the database, so a tenth of its free space stays free, up to this much.
@@ -77,6 +80,16 @@ class Storage:
     def write(self, statement: str, records: Iterable[Record]) -> int:
         """Execute `statement` for each record, and return the number of rows written. Raises NoSpace."""
         return self.sql.executemany(statement, self._while_space_lasts(records)).rowcount
+
+    def read_value(self, stand_in: bytes) -> Iterator[bytes]:
+        """Yield the pieces of a long value that a `ValueStore` has."""
+        find = "SELECT store, value FROM stand_ins WHERE stand_in = ?"
+        place = self.sql.execute(find, (stand_in,)).fetchone()
+        if place is None:
+            raise Unproven("a row of the dump has a zero byte, which no dump program writes")
+        read = "SELECT piece FROM pieces WHERE store = ? AND value = ? ORDER BY rowid"
+        for (piece,) in self.sql.execute(read, place):
+            yield piece
 
     def _while_space_lasts(self, records: Iterable[Record]) -> Iterator[Record]:
         """Yield the records, checking the free space after each batch. Raise NoSpace when it runs out."""
@@ -128,6 +141,37 @@ class Spool:
         self.storage.sql.execute("DELETE FROM blocks WHERE spool = ?", (self._id,))
         self.size = 0
         self.rows = 0
+
+
+class ValueStore:
+    """The long values of one table, kept in pieces in the temporary file. `size` is their bytes."""
+
+    def __init__(self, storage: Storage) -> None:
+        self.size = 0
+        self._storage = storage
+        self._id = storage.new_id()
+
+    def append(self, value: int, piece: bytes) -> None:
+        """Add a piece to the value with this number. Raises NoSpace."""
+        self._storage.require_space(len(piece))
+        self._storage.sql.execute("INSERT INTO pieces VALUES (?, ?, ?)", (self._id, value, piece))
+        self.size += len(piece)
+
+    def name(self, value: int, stand_in: bytes) -> None:
+        """Let `Storage.read_value` find a complete value. Most are on both sides, and are kept only once."""
+        sql = self._storage.sql
+        added = sql.execute("INSERT OR IGNORE INTO stand_ins VALUES (?, ?, ?)", (stand_in, self._id, value))
+        if not added.rowcount:
+            place = (self._id, value)
+            lengths = sql.execute("SELECT length(piece) FROM pieces WHERE store = ? AND value = ?", place)
+            self.size -= sum(length for (length,) in lengths)
+            sql.execute("DELETE FROM pieces WHERE store = ? AND value = ?", place)
+
+    def clear(self) -> None:
+        """Free the space of all values."""
+        self._storage.sql.execute("DELETE FROM pieces WHERE store = ?", (self._id,))
+        self._storage.sql.execute("DELETE FROM stand_ins WHERE store = ?", (self._id,))
+        self.size = 0
 
 
 class ValueSet:

@@ -8,12 +8,13 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import replace
 
 from hasteward import CompareOptions, Manifest, Selection
-from hasteward_sql.comparison.dialect import Script, TakeRows
+from hasteward_sql.comparison.dialect import KeeperOf, Script, TakeRows
 from hasteward_sql.comparison.tables import Column, TableName
+from hasteward_sql.long_values import ReadValue
 from hasteward_sql.mysql.collect.client import Flavour
+from hasteward_sql.mysql.comparison.literals import RowLiterals
 from hasteward_sql.mysql.comparison.reader import SchemaReader
 from hasteward_sql.mysql.comparison.script import write_script
-from hasteward_sql.mysql.comparison.staging import literal_writer
 from hasteward_sql.mysql.facts.look import MysqlLook
 from hasteward_sql.mysql.facts.manifest import catalog_of, has_exact_floats
 from hasteward_sql.mysql.facts.scanner import unquoted
@@ -79,13 +80,20 @@ class MysqlDialect:
         names = [f"{self._schema}.{name}" for (name,) in without_rows if namesakes[name.lower()] == 1]
         return Selection(databases=(self._schema,), exclude_table_data=tuple(map(glob.escape, names)))
 
-    def reader(self, take_rows: TakeRows, wants_rows: Callable[[TableName], bool]) -> SchemaReader:
+    def reader(
+        self, take_rows: TakeRows, wants_rows: Callable[[TableName], bool], keeper_of: KeeperOf
+    ) -> SchemaReader:
         """Return a reader that passes a dump's rows to `take_rows`, for the tables that `wants_rows` accepts.
 
         The reader is kept, because the script needs the table definitions that it collects.
         """
         reader = SchemaReader(
-            self._schema, take_rows, wants_rows, self._fold_name, rounds_floats=self._rounds_floats
+            self._schema,
+            take_rows,
+            wants_rows,
+            self._fold_name,
+            rounds_floats=self._rounds_floats,
+            keeper_of=keeper_of,
         )
         self._readers.append(reader)
         return reader
@@ -112,11 +120,12 @@ class MysqlDialect:
         tables = self._readers[-1].tables
         return write_script(script, tables, self._run_id, flavour=self._flavour, compared=self._look)
 
-    def literals(self, table: TableName, columns: Sequence[str], values: Sequence[bytes]) -> bytes:
+    def literals(
+        self, table: TableName, columns: Sequence[str], values: Sequence[bytes], read_value: ReadValue
+    ) -> Iterable[bytes]:
         """Return the `values` of a row as SQL literals on one line, in the types of the newer dump."""
         definition = self._readers[-1].tables[table[0]]
-        writers = [literal_writer(definition, name) for name in columns]
-        return b", ".join(write(value) for write, value in zip(writers, values, strict=True))
+        return RowLiterals(definition, columns, read_value).pieces(values)
 
     def client(self) -> tuple[str, ...]:
         """Return the command that applies the script."""

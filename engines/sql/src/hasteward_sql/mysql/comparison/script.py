@@ -82,7 +82,7 @@ def write_script(
     yield "".join(_opening(steps, script, staged, flavour, compared)).encode()
     for rows in staged:
         yield f"\n{_heading(rows)}".encode()
-        yield from rows.fill()
+        yield from rows.fill(script.read_value)
     yield "".join(_applying(steps, staged)).encode()
 
 

@@ -6,24 +6,28 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from itertools import chain
+from typing import NamedTuple
 
 from hasteward_sql.comparison.dialect import TableScript, UpdateGroup
+from hasteward_sql.long_values import ReadValue, has_stand_in
+from hasteward_sql.mysql.comparison.literals import RowLiterals
 from hasteward_sql.mysql.comparison.steps import END, only_where
 from hasteward_sql.mysql.facts.quoting import identifier
-from hasteward_sql.mysql.restore.rows.column_types import NUMBERS, base_type
+from hasteward_sql.mysql.restore.rows.column_types import base_type
 from hasteward_sql.mysql.restore.rows.definition import DumpedTable
-from hasteward_sql.mysql.restore.rows.values import (
-    INVALID_ENUM,
-    WriteLiteral,
-    binary_literal,
-    json_literal,
-    number_literal,
-    string_literal,
-)
+from hasteward_sql.mysql.restore.rows.values import INVALID_ENUM
 
 _STATEMENT_BYTES = 256 * 1024
 _LONG_VARCHAR = re.compile(r"var(?:char|binary)\(\d{3,}\)")
 _TWIN = b" -- a new row differs from this row only in its key"
+
+
+class _Line(NamedTuple):
+    """A row in a list of VALUES. With a long value, the `size` is only known to exceed a statement's."""
+
+    pieces: Iterable[bytes]
+    size: int
 
 
 @dataclass(slots=True)
@@ -131,7 +135,7 @@ class StagedRows:
             " AS types"
         )
 
-    def fill(self) -> Iterator[bytes]:
+    def fill(self, read_value: ReadValue) -> Iterator[bytes]:
         """Yield the statements that fill the temporary table, with one row on each line.
 
         Each statement ends with a row of NULLs. So a reviewer can remove any real line without breaking the
@@ -140,9 +144,12 @@ class StagedRows:
         sources = self._sources()
         head = f"INSERT INTO {self.name} ({', '.join(map(identifier, sources))}) VALUES\n"
         end = f" ({', '.join(['NULL'] * len(sources))}){END} -- keep this line\n"
-        for lines in _batched(self._lines()):
+        for lines in _batched(self._lines(read_value)):
             self.statement_count += 1
-            yield b"".join([head.encode(), *lines, end.encode()])
+            yield head.encode()
+            for line in lines:
+                yield from line.pieces
+            yield end.encode()
 
     def _is_in_key(self, column: str) -> bool:
         return any(column in key for key in self.table.unique_keys)
@@ -152,16 +159,20 @@ class StagedRows:
         sources = {name: name for name in self.columns}
         return sources | {staged: live for live, staged in self.written.items()}
 
-    def _lines(self) -> Iterator[bytes]:
+    def _lines(self, read_value: ReadValue) -> Iterator[_Line]:
         """Yield each row as a line of VALUES, and note whether any ENUM is '', which strict mode rejects."""
         columns = self._sources().values()
-        writers = [literal_writer(self.table, name) for name in columns]
+        literals = RowLiterals(self.table, columns, read_value)
         enums = [position for position, name in enumerate(columns) if self.type_of(name) == "enum"]
         for values, remark in self._rows():
             if any(values[position] in {b"", INVALID_ENUM} for position in enums):
                 self.has_empty_enum = True
-            literals = [write(value) for write, value in zip(writers, values, strict=True)]
-            yield b"(%b),%b\n" % (b", ".join(literals), remark)
+            pieces = chain([b"("], literals.pieces(values), [b"),%b\n" % remark])
+            if has_stand_in(values):
+                yield _Line(pieces, _STATEMENT_BYTES + 1)
+            else:
+                text = b"".join(pieces)
+                yield _Line([text], len(text))
 
     def _rows(self) -> Iterator[tuple[Sequence[bytes], bytes]]:
         """Yield each row's values, and the SQL comment for the end of its line.
@@ -177,25 +188,15 @@ class StagedRows:
                 yield [*update.current, *update.restored], b""
 
 
-def literal_writer(table: DumpedTable, column: str) -> WriteLiteral:
-    """Return the function that writes a value of this column as an SQL literal."""
-    if column in table.all_columns.binary:
-        return binary_literal
-    column_type = base_type(table.stored[column].type)
-    if column_type == "json":
-        return json_literal
-    return number_literal if column_type in NUMBERS else string_literal
-
-
-def _batched(lines: Iterable[bytes]) -> Iterator[list[bytes]]:
+def _batched(lines: Iterable[_Line]) -> Iterator[list[_Line]]:
     """Group lines of VALUES into statements of at most `_STATEMENT_BYTES`. A longer line goes alone."""
-    batch: list[bytes] = []
+    batch: list[_Line] = []
     size = 0
     for line in lines:
-        if batch and size + len(line) > _STATEMENT_BYTES:
+        if batch and size + line.size > _STATEMENT_BYTES:
             yield batch
             batch, size = [], 0
         batch.append(line)
-        size += len(line)
+        size += line.size
     if batch:
         yield batch

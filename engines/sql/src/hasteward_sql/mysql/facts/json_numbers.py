@@ -30,7 +30,7 @@ _EXACT_POWER = 22
 _SMALLEST_PLAIN = 1e-15
 _LARGEST_PLAIN = 1e15
 #: The server needs about a hundred times the size of an expression to parse it.
-_LARGEST_DOCUMENT = 4 * 1024 * 1024
+LARGEST_DOCUMENT = 4 * 1024 * 1024
 
 
 def may_lose_digits(text: bytes) -> bool:
@@ -51,7 +51,7 @@ def exact_expression(document: bytes, quote: Callable[[bytes], bytes]) -> bytes 
 
     `quote` writes UTF-8 as an SQL string.
     """
-    if len(document) > _LARGEST_DOCUMENT or not may_lose_digits(document):
+    if len(document) > LARGEST_DOCUMENT or not may_lose_digits(document):
         return None
     tokens = _TOKEN.findall(document)
     try:

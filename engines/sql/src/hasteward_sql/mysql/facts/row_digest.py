@@ -12,6 +12,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from hasteward import DumpObject
+from hasteward_sql.mysql.facts.escapes import plain_quotes
+from hasteward_sql.mysql.facts.long_literals import LiteralAbridger
 from hasteward_sql.mysql.facts.scanner import NAME, ROWS_END, TEXT, clauses, unquoted
 
 _COLUMN = re.compile(rb"(%b) (.*)" % NAME, re.DOTALL)
@@ -101,6 +103,7 @@ class RowHasher:
         rounded = columns.floats if rounds_floats else ()
         self._rounded = [index for index, name in enumerate(names) if name in rounded]
         self._column_count = len(names)
+        self._abridger = LiteralAbridger()
         self._partial_line: list[bytes] = []
         self._in_first_line = True
 
@@ -109,6 +112,7 @@ class RowHasher:
 
         The first line of a statement has any number of rows. Every later line has exactly one.
         """
+        piece = self._abridger.feed(piece)
         end = piece.rfind(b"\n") + 1
         if not end:
             self._partial_line.append(piece)
@@ -157,11 +161,6 @@ def six_digits(value: bytes) -> bytes:
     except ValueError, OverflowError:
         return value
     return b"%.15g" % (float(f"{stored:.6g}") or 0)
-
-
-def plain_quotes(rows: bytes) -> bytes:
-    r"""Rewrite escaped backslashes as ``\s`` and escaped quotes as ``\q``, so quotes only delimit strings."""
-    return rows.replace(b"\\\\", b"\\s").replace(b"\\'", b"\\q")
 
 
 def _normalise(rows: bytes) -> bytes:

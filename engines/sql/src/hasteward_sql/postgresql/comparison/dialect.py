@@ -7,11 +7,13 @@ import shlex
 from collections.abc import Callable, Collection, Iterable, Sequence
 
 from hasteward import InvalidInput, Manifest, RestoreOptions, RestoreSource, ServerLook
-from hasteward_sql.comparison.dialect import DumpReader, Script, TakeRows
+from hasteward_sql.comparison.dialect import DumpReader, KeeperOf, Script, TakeRows
 from hasteward_sql.comparison.tables import Column, TableName
+from hasteward_sql.long_values import ReadValue
 from hasteward_sql.postgresql.collect.client import Login
+from hasteward_sql.postgresql.comparison.literals import Literals
 from hasteward_sql.postgresql.comparison.money import MoneyReader
-from hasteward_sql.postgresql.comparison.script import row_literals, write_script
+from hasteward_sql.postgresql.comparison.script import write_script
 from hasteward_sql.postgresql.facts.encoding import printable
 from hasteward_sql.postgresql.facts.quoting import conninfo, identifier
 from hasteward_sql.postgresql.restore.gates import check_source
@@ -45,15 +47,20 @@ class PostgresDialect:
         check_source(manifest, RestoreOptions(databases=(self._database,)))
         return [f"database:{self._database}"]
 
-    def reader(self, take_rows: TakeRows, wants_rows: Callable[[TableName], bool]) -> DumpReader:
+    def reader(
+        self, take_rows: TakeRows, wants_rows: Callable[[TableName], bool], keeper_of: KeeperOf
+    ) -> DumpReader:
         """Return a new reader for one dump, and keep it for later questions about its schema.
 
         It calls `take_rows` with the rows of each table for which `wants_rows` is true.
         """
         user = self._login.user if self._login else ""
         snapshot = self._readers[0] if self._readers else None
-        self._readers.append(MoneyReader(self._database, take_rows, wants_rows, user=user, snapshot=snapshot))
-        return self._readers[-1]
+        reader = MoneyReader(
+            self._database, take_rows, wants_rows, keeper_of=keeper_of, user=user, snapshot=snapshot
+        )
+        self._readers.append(reader)
+        return reader
 
     def shown(self, table: TableName) -> str:
         """Return SCHEMA.TABLE, with quotes if a dot within a name would make that ambiguous."""
@@ -103,9 +110,15 @@ class PostgresDialect:
         )
         return map(str.encode, texts)
 
-    def literals(self, table: TableName, columns: Sequence[str], values: Sequence[bytes]) -> bytes:  # noqa: ARG002 - every type is written as a string
-        """Return the `values` of a row as SQL literals on one line."""
-        return row_literals(values, self._readers[-1].encoding).encode()
+    def literals(
+        self,
+        table: TableName,  # noqa: ARG002 - every type is written as a string
+        columns: Sequence[str],  # noqa: ARG002 - as above
+        values: Sequence[bytes],
+        read_value: ReadValue,
+    ) -> Iterable[bytes]:
+        """Return the `values` of a row as SQL literals on one line, in pieces."""
+        return map(str.encode, Literals(self._readers[-1].encoding, read_value).values(values))
 
     def client(self) -> tuple[str, ...]:
         """Return the psql command that applies the script. With ``-f -``, errors have line numbers."""

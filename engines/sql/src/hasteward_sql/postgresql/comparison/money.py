@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any, cast
 
-from hasteward_sql.comparison.dialect import TakeRows
+from hasteward_sql.comparison.dialect import KeeperOf, TakeRows
 from hasteward_sql.comparison.tables import Column, Table, TableName
 from hasteward_sql.postgresql.facts.manifest import Catalog
 from hasteward_sql.postgresql.facts.money import spelling
@@ -28,11 +28,12 @@ class MoneyReader(RowReader):
         take_rows: TakeRows,
         wants_rows: Callable[[TableName], bool],
         *,
+        keeper_of: KeeperOf,
         user: str,
         snapshot: MoneyReader | None,
     ) -> None:
         """`user` is the role that makes the dumps, as far as it is known."""
-        super().__init__(database, take_rows, wants_rows)
+        super().__init__(database, take_rows, wants_rows, keeper_of=keeper_of)
         self.locale = ""
         self._user = user
         self._snapshot = snapshot

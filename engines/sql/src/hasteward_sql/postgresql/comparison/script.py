@@ -8,25 +8,22 @@ Rows are not given to COPY: after an error, an interactive psql would run them a
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from importlib.resources import files
+from itertools import chain
 
 from hasteward import RestoreSource, ServerLook
 from hasteward_sql.comparison.dialect import Script, TableScript, UpdateGroup
-from hasteward_sql.comparison.tables import NULL
+from hasteward_sql.long_values import MARK, ReadValue
 from hasteward_sql.postgresql import sequences
 from hasteward_sql.postgresql.comparison import large_objects
+from hasteward_sql.postgresql.comparison.literals import Literals
 from hasteward_sql.postgresql.comparison.server_checks import check_server
-from hasteward_sql.postgresql.facts.encoding import codec_of, decoded
 from hasteward_sql.postgresql.facts.table.large_objects import numbers_in, refers
-from hasteward_sql.postgresql.restore.rows.values import unescaped
 
 #: The server needs many times the size of a statement in memory.
 _STATEMENT_SIZE = 256 * 1024
-_NOT_PLAIN = re.compile(r"[^ -\[\]-~]")
-_ESCAPES = {"\\": r"\\", "\n": r"\n", "\r": r"\r", "\t": r"\t"}
 #: The last line closes the block.
 _FIRST_LINE = r"\set ON_ERROR_STOP on \if true \\ -- This line makes a cut file fail. Keep it." + "\n"
 _SETTINGS = r"""
@@ -100,49 +97,6 @@ class _Step:
         return self.group.columns if self.group else ()
 
 
-class _Literals:
-    """Writes string constants for a database with the given encoding, each on one line and in valid UTF-8."""
-
-    def __init__(self, encoding: str) -> None:
-        """Choose how to write non-ASCII characters for a database with this PostgreSQL `encoding`."""
-        self._codec = codec_of(encoding)
-        # Python and PostgreSQL map some characters of these encodings differently, so bytes are written.
-        self._needs_bytes = encoding.startswith(("EUC_", "MULE_"))
-
-    def text(self, text: str) -> str:
-        """Return `text` as a string constant, in the form E'...' if it needs escapes."""
-        quoted = text.replace("'", "''")
-        if quoted.isprintable() and "\\" not in quoted and not self._needs_bytes:
-            return f"'{quoted}'"
-        return f"E'{_NOT_PLAIN.sub(self._escape, quoted)}'"
-
-    def array(self, texts: Iterable[str]) -> str:
-        return f"ARRAY[{', '.join(map(self.text, texts))}]::text[]"
-
-    def values(self, values: Iterable[bytes]) -> str:
-        return ", ".join(map(self._value, values))
-
-    def _value(self, value: bytes) -> str:
-        """Return a value in COPY's text format as an SQL constant."""
-        if value == NULL:
-            return "NULL"
-        return self.text(decoded(unescaped(value)))
-
-    def _escape(self, match: re.Match[str]) -> str:
-        """Return a character as it is written in E'...'. Byte escapes use the database's encoding."""
-        character = match[0]
-        if character in _ESCAPES:
-            return _ESCAPES[character]
-        if character.isprintable() and not self._needs_bytes:
-            return character
-        try:
-            stored = character.encode(self._codec, "surrogateescape")
-        except UnicodeEncodeError:
-            # The snapshot had another encoding. The server will say that it lacks this character.
-            return f"\\U{ord(character):08x}"
-        return "".join(f"\\x{byte:02x}" for byte in stored)
-
-
 def write_script(
     script: Script,
     encoding: str,
@@ -162,7 +116,7 @@ def write_script(
     if not steps:
         yield f"{header}\\echo There is nothing to put back.\n"
         return
-    literals = _Literals(encoding)
+    literals = Literals(encoding, script.read_value)
     yield _FIRST_LINE + header
     yield _SETTINGS.format(
         database=literals.text(script.database),
@@ -179,16 +133,11 @@ def write_script(
         yield _heading(step)
         yield from _staging_inserts(step, _row_lines(step, literals))
     if snapshot:
-        references = [column for step in steps for column in _references(step)]
+        references = [column for step in steps for column in _references(step, script.read_value)]
         yield from large_objects.creation(snapshot, script.database, references, literals.text)
     yield _read_sql_file("prepare.sql")
     yield sequences.for_staged_rows()
     yield _read_sql_file("apply.sql")
-
-
-def row_literals(values: Iterable[bytes], encoding: str) -> str:
-    """Return the values of a row as they stand in a script for a database with this `encoding`."""
-    return _Literals(encoding).values(values)
 
 
 def _steps(tables: Sequence[TableScript]) -> list[_Step]:
@@ -218,7 +167,7 @@ def _steps(tables: Sequence[TableScript]) -> list[_Step]:
     return steps
 
 
-def _references(step: _Step) -> Iterator[large_objects.References]:
+def _references(step: _Step, read_value: ReadValue) -> Iterator[large_objects.References]:
     """Yield the references to large objects in each column that `step` writes."""
     types = {column.name: column.type for column in step.table.columns}
     for position, name in enumerate(step.restored or step.columns):
@@ -228,13 +177,15 @@ def _references(step: _Step) -> Iterator[large_objects.References]:
             values = (update.restored[position] for update in step.group.rows())
         else:
             values = (insert.values[position] for insert in step.table.inserts())
-        numbers = {number for value in values for number in numbers_in(value)}
+        numbers: set[int] = set()
+        for value in values:
+            numbers.update(numbers_in(b"".join(read_value(value)) if value.startswith(MARK) else value))
         place = position + 1 + (len(step.columns) if step.group else 0)
         staged = f"SELECT c{place}::text FROM pg_temp.hasteward_step_{step.number}"  # noqa: S608  numbers
         yield large_objects.References(numbers, staged)
 
 
-def _declaration(step: _Step, literals: _Literals) -> str:
+def _declaration(step: _Step, literals: Literals) -> str:
     """Return the INSERT that adds `step` to the script's list of steps."""
     action = "update" if step.group else "insert"
     names = ", ".join(map(literals.text, (action, *step.table.table.name)))
@@ -254,21 +205,22 @@ def _heading(step: _Step) -> str:
     return "\n" + _comment(f"Step {step.number}: {title}. {_REVIEW}") + _comment(f"Columns: {columns}")
 
 
-def _row_lines(step: _Step, literals: _Literals) -> Iterator[str]:
-    """Yield one line of a VALUES list for each row that `step` inserts or updates.
+def _row_lines(step: _Step, literals: Literals) -> Iterator[Iterable[str]]:
+    """Yield the pieces of one line of a VALUES list for each row that `step` inserts or updates.
 
     A row to insert gets a comment if it has a twin: a new row that differs from it only in its key.
     """
     if step.group is None:
         for insert in step.table.inserts():
-            yield f"({literals.values(insert.values)}),{_TWIN if insert.has_twin else ''}\n"
+            ending = f"),{_TWIN}\n" if insert.has_twin else "),\n"
+            yield chain(["("], literals.values(insert.values), [ending])
     else:
         for update in step.group.rows():
             current, restored = literals.values(update.current), literals.values(update.restored)
-            yield f"({current}, /* put back: */ {restored}),\n"
+            yield chain(["("], current, [", /* put back: */ "], restored, ["),\n"])
 
 
-def _staging_inserts(step: _Step, lines: Iterable[str]) -> Iterator[str]:
+def _staging_inserts(step: _Step, lines: Iterable[Iterable[str]]) -> Iterator[str]:
     """Yield INSERT statements of limited size that load `lines` into the step's temporary table.
 
     Every line ends with a comma, and each statement with a row of NULLs that is ignored. So the user can
@@ -277,16 +229,16 @@ def _staging_inserts(step: _Step, lines: Iterable[str]) -> Iterator[str]:
     opening = f"INSERT INTO pg_temp.hasteward_step_{step.number} VALUES\n"
     empty_row = ", ".join(["NULL"] * (len(step.columns) + len(step.restored)))
     closing = f"/* end of the list; keep this line */ ({empty_row});\n"
-    pending: list[str] = []
+    yield opening
     size = 0
     for line in lines:
         if size >= _STATEMENT_SIZE:
-            yield "".join([opening, *pending, closing])
-            pending = []
+            yield closing + opening
             size = 0
-        pending.append(line)
-        size += len(line)
-    yield "".join([opening, *pending, closing])
+        for piece in line:
+            yield piece
+            size += len(piece)
+    yield closing
 
 
 def _comment(text: str) -> str:

@@ -23,6 +23,7 @@ from typing import Final
 
 from hasteward import DumpObject
 from hasteward_sql.inventory import LineInventory, Take, find_heading, ignored, split_whole_lines
+from hasteward_sql.postgresql.facts.long_rows import RowAbridger
 from hasteward_sql.postgresql.facts.statements import NAME
 from hasteward_sql.postgresql.names import AIDS_TRIGGER
 
@@ -102,6 +103,8 @@ class DumpInventory(LineInventory):
         self._read: Callable[[bytes], None] = self._read_definition
         self._in_table = self._in_rows = self._via_root = False
         self._reordered: Callable[[list[bytes]], Sequence[bytes]] | None = None
+        #: reads the rows that are longer than a block
+        self._long_row = RowAbridger()
         self._sequence = (b"", b"")
         self._sequences: dict[tuple[bytes, bytes], tuple[DumpObject, bytes]] = {}
         self._large_object = 0
@@ -292,6 +295,7 @@ class DumpInventory(LineInventory):
         if self._via_root:
             name = f"{self._name_prefix}rows of table {table.decode('utf-8', 'replace')}"
         self._thing = self._named(name)
+        self._long_row = RowAbridger()
         self._in_rows = True
         self._in_table = False
         self._thing.rows = self._thing.rows or 0
@@ -305,29 +309,36 @@ class DumpInventory(LineInventory):
     def _read_rows(self, data: bytes) -> bytes:
         """Hash the rows of a COPY in blocks of whole rows, and return the unread rest.
 
-        `data` starts with the line break before a row. The rest is an unfinished block, or whatever follows
-        the end marker of the COPY.
+        `data` starts with the line break before a row, or within a long row. The rest is an unfinished block,
+        or whatever follows the end marker of the COPY.
         """
         # most chunks hold no end marker: the search for a backslash is nearly free, and rfind beats find
         end = data.find(_END) if b"\\" in data and data.rfind(_END) >= 0 else -1
-        begin = 0
+        begin = self._read_long_row(data, 0) if self._long_row.is_within_row else 0
         until = end if end >= 0 else len(data)
         while until - begin > _BLOCK:
-            after = begin + _BLOCK + 1
-            cut = data.rfind(b"\n", begin + 1, after)
+            cut = data.rfind(b"\n", begin + 1, begin + _BLOCK + 1)
             if cut < 0:
-                # The row is longer than a block.
-                cut = data.find(b"\n", after, until)
-            if cut < 0:
-                break
-            self._hash_block(data[begin + 1 : cut])
-            begin = cut
+                begin = self._read_long_row(data, begin + 1)
+            else:
+                self._hash_block(data[begin + 1 : cut])
+                begin = cut
         if end < 0:
             return data[begin:]
         if end > begin:
             self._hash_block(data[begin + 1 : end])
         self._in_rows = False
         return data[end + len(_END) :]
+
+    def _read_long_row(self, data: bytes, start: int) -> int:
+        """Read a row that is longer than a block, as far as `data` has it, and return where it ends."""
+        end = data.find(b"\n", start)
+        if end < 0:
+            self._long_row.feed(data[start:])
+            return len(data)
+        row = self._long_row.feed(data[start : end + 1])
+        self._hash_block(row.removesuffix(b"\n"))
+        return end
 
     def _hash_block(self, data: bytes) -> None:
         """Add whole rows to the digest and the row count; `data` lacks the line break after the last row.

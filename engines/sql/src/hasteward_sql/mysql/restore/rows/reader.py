@@ -9,12 +9,14 @@ from dataclasses import replace
 from typing import Any, cast
 
 from hasteward import TableNote, Unproven
-from hasteward_sql.comparison.dialect import TakeRows
+from hasteward_sql.comparison.dialect import KeeperOf, TakeRows, no_keeper
 from hasteward_sql.comparison.tables import SEPARATOR, Column, ForeignKey, Table, TableName
 from hasteward_sql.counters import CounterPosition
+from hasteward_sql.long_values import ValueKeeper
 from hasteward_sql.mysql.collect.catalog import BARRIER_PREFIX, INCOMPLETE, MARKER_TABLE, SWAPPED, WAITING
 from hasteward_sql.mysql.collect.parked_tables import PARKED_PREFIX
 from hasteward_sql.mysql.dump.definitions import trigger_tables
+from hasteward_sql.mysql.facts.long_literals import LiteralAbridger
 from hasteward_sql.mysql.facts.manifest import Catalog, tables_without_rows
 from hasteward_sql.mysql.facts.program_rewrite import statements
 from hasteward_sql.mysql.facts.row_digest import six_digits, values_in
@@ -42,10 +44,13 @@ _SETVAL = re.compile(rb"(?:DO|SELECT) SETVAL\((%b), *(-?\d+)" % NAME)
 class _RowConverter:
     """Passes on the stored columns of a table's current rows. `listed` are the columns that INSERT names."""
 
-    def __init__(self, table: DumpedTable, listed: Sequence[str], take_rows: TakeRows) -> None:
+    def __init__(
+        self, table: DumpedTable, listed: Sequence[str], take_rows: TakeRows, keeper: ValueKeeper | None
+    ) -> None:
         """Prepare to pass the rows of `table` to `take_rows`, as tab-separated lines.
 
         `listed` are the columns that the dump's INSERT names; if it names none, the rows have all columns.
+        The lines have stand-ins for long values, which go to the `keeper`.
         """
         names = list(listed or table.all_columns.names)
         self.table = table
@@ -58,12 +63,13 @@ class _RowConverter:
         rounded = [column.name for column in table.stored.values() if column.is_rounded]
         self._rounded = [position for position, name in enumerate(names) if name in rounded]
         self._ambiguous = [position for position, name in enumerate(names) if name in table.ambiguous]
+        self._abridger = LiteralAbridger(keeper)
         self._held = bytearray()
 
     def add(self, piece: bytes) -> None:
         """Buffer the next piece of an INSERT's rows, and pass them on in blocks that fit the CPU's cache."""
         for start in range(0, len(piece), _BLOCK_BYTES):
-            block = piece[start : start + _BLOCK_BYTES]
+            block = self._abridger.feed(piece[start : start + _BLOCK_BYTES])
             self._held += block
             if len(self._held) >= _BLOCK_BYTES and b"\n" in block:
                 self.flush()
@@ -119,6 +125,7 @@ class TableReader:
         fold_name: Callable[[str], str],
         *,
         rounds_floats: bool = False,
+        keeper_of: KeeperOf = no_keeper,
     ) -> None:
         """Prepare to pass the rows of `schema` to `take_rows`, for the tables that `wants_rows` accepts.
 
@@ -129,6 +136,7 @@ class TableReader:
         self._schema = schema
         self._take_rows = take_rows
         self._wants_rows = wants_rows
+        self._keeper_of = keeper_of
         self._fold_name = fold_name
         self._rounds_floats = rounds_floats
         self._section = ""
@@ -210,7 +218,8 @@ class TableReader:
             name, listed = insert_target(unit)
             table = self.tables.get(self._fold_name(name))
             if table and table.stored and self._wants_rows((table.name,)):
-                self._converter = _RowConverter(table, listed, self._take_rows)
+                keeper = self._keeper_of((table.name,))
+                self._converter = _RowConverter(table, listed, self._take_rows, keeper)
         elif unit.kind is UnitKind.UNFINISHED:
             raise Unproven(f"the dump of {self._schema} ends within a statement")
         elif (title := created_table(unit)) and title[0] == "TABLE" and not _is_our_table(title[1]):

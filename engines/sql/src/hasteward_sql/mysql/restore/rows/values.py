@@ -1,8 +1,7 @@
 r"""Turns the rows of INSERT statements into tab-separated lines, and their values back into literals. Pure.
 
-In a line, a value has no quotes, and only these escapes: ``\s`` for a backslash, ``\q`` for a quote, and
-``\0``, ``\n``, ``\r``, ``\t`` and ``\Z`` as in SQL. A text that begins with ``\b`` is not in UTF-8, but in
-its column's own character set.
+In a line, a value is spelled as `escapes` says. A text that begins with ``\b`` is not in UTF-8, but in its
+column's own character set.
 """
 
 from __future__ import annotations
@@ -12,21 +11,9 @@ import re
 from collections.abc import Callable
 
 from hasteward_sql.comparison.tables import NULL
+from hasteward_sql.mysql.facts.escapes import escaped, from_hexadecimal, plain_quotes, respelled, unescaped
 from hasteward_sql.mysql.facts.json_numbers import exact_expression
-from hasteward_sql.mysql.facts.row_digest import plain_quotes
 
-#: the backslash comes first, so that it is escaped first and unescaped last
-_ESCAPES = (
-    (b"\\", rb"\s"),
-    (b"'", rb"\q"),
-    (b"\0", rb"\0"),
-    (b"\n", rb"\n"),
-    (b"\r", rb"\r"),
-    (b"\t", rb"\t"),
-    (b"\x1a", rb"\Z"),
-)
-#: a dump program also escapes double quotes, and bytes that look like the beginning of a character
-_NEEDLESS_ESCAPE = re.compile(rb'\\(?=["\x80-\xff])')
 _SEPARATORS = bytes.maketrans(b",;", b"\t\n")
 _HEXADECIMAL = re.compile(rb"\\x((?:[0-9A-Fa-f]{2})*)")
 _NUMBER = re.compile(rb"-?\d+(?:\.\d+)?(?:e[-+]?\d+)?")
@@ -55,9 +42,7 @@ def as_lines(rows: bytes) -> bytes:
     Each value gets one spelling, however it was dumped, so that lines can be compared. For speed, the text is
     rewritten as a whole and not value by value. Each row must end with its comma or semicolon.
     """
-    if b"\\" in rows:
-        rows = _NEEDLESS_ESCAPE.sub(b"", plain_quotes(rows))
-    pieces = rows.replace(b"\t", rb"\t").split(b"'")
+    pieces = respelled(plain_quotes(rows)).split(b"'")
     # The even pieces lie outside of the quotes. Joined, they can be rewritten all at once.
     syntax = b"'".join(pieces[::2])
     if b"-" in syntax:
@@ -70,26 +55,7 @@ def as_lines(rows: bytes) -> bytes:
         syntax = syntax.replace(b"0x", rb"\x")
     pieces[::2] = syntax.split(b"'")
     lines = b"".join(pieces)
-    return _HEXADECIMAL.sub(_from_hexadecimal, lines) if has_hexadecimal else lines
-
-
-def _from_hexadecimal(match: re.Match[bytes]) -> bytes:
-    """Decode a hexadecimal literal, so that it is spelled like the same value dumped as a string."""
-    return _escaped(bytes.fromhex(match[1].decode()))
-
-
-def _escaped(content: bytes) -> bytes:
-    """Escape raw bytes as a value of a tab-separated line, which has no quotes, tabs or line breaks."""
-    for byte, escape in _ESCAPES:
-        content = content.replace(byte, escape)
-    return content
-
-
-def _unescaped(value: bytes) -> bytes:
-    """Return the raw bytes of a value from a tab-separated line."""
-    for byte, escape in reversed(_ESCAPES):
-        value = value.replace(escape, byte)
-    return value
+    return _HEXADECIMAL.sub(lambda literal: from_hexadecimal(literal[1]), lines) if has_hexadecimal else lines
 
 
 def number_literal(value: bytes) -> bytes:
@@ -107,14 +73,15 @@ def string_literal(value: bytes) -> bytes:
     if value == NULL:
         return b"NULL"
     if value.startswith(STORED_BYTES):
-        return _encoded(_unescaped(value.removeprefix(STORED_BYTES)))
-    content = _unescaped(value)
-    return _readable(content) or b"CONVERT(%b USING utf8mb4)" % _encoded(content)
+        return _encoded(unescaped(value.removeprefix(STORED_BYTES)))
+    content = unescaped(value)
+    text = readable_text(content)
+    return b"CONVERT(%b USING utf8mb4)" % _encoded(content) if text is None else b"'%b'" % text
 
 
 def json_literal(value: bytes) -> bytes:
     """Return the SQL for an escaped value of MySQL's type JSON: a string, unless that would lose digits."""
-    exact = exact_expression(_unescaped(value), lambda text: string_literal(_escaped(text)))
+    exact = exact_expression(unescaped(value), lambda text: string_literal(escaped(text)))
     return exact or string_literal(value)
 
 
@@ -122,14 +89,14 @@ def binary_literal(value: bytes) -> bytes:
     """Return the SQL literal for an escaped binary value: a string if it is printable, else encoded."""
     if value == NULL:
         return b"NULL"
-    content = _unescaped(value)
-    readable = None if b"\0" in content else _readable(content)
-    return b"_binary" + readable if readable else _encoded(content)
+    content = unescaped(value)
+    text = readable_binary(content)
+    return _encoded(content) if text is None else b"_binary'%b'" % text
 
 
 def text_sql(text: str) -> str:
     """Return a name or a message as a string literal."""
-    return string_literal(_escaped(text.encode())).decode()
+    return string_literal(escaped(text.encode())).decode()
 
 
 def printable(text: str) -> str:
@@ -137,15 +104,18 @@ def printable(text: str) -> str:
     return _UNPRINTABLE.sub("?", text)
 
 
-def _readable(content: bytes) -> bytes | None:
-    """Return `content` as a quoted SQL string, or None if it has unprintable characters.
+def readable_text(content: bytes) -> bytes | None:
+    """Return `content` as it stands between the quotes of an SQL string; None if it is not printable.
 
     Quotes are doubled, so that the string ends in the same place even under NO_BACKSLASH_ESCAPES.
     """
-    text = _escaped(content).replace(rb"\q", b"''").replace(rb"\s", rb"\\")
-    if _UNPRINTABLE.search(text.decode(errors="surrogateescape")):
-        return None
-    return b"'%b'" % text
+    text = escaped(content).replace(rb"\q", b"''").replace(rb"\s", rb"\\")
+    return None if _UNPRINTABLE.search(text.decode(errors="surrogateescape")) else text
+
+
+def readable_binary(content: bytes) -> bytes | None:
+    """Like `readable_text`, but a zero byte shows that a binary value is no text."""
+    return None if b"\0" in content else readable_text(content)
 
 
 def _encoded(content: bytes) -> bytes:

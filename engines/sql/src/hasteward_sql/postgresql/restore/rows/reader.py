@@ -8,14 +8,16 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, cast
 
 from hasteward import TableNote, Unproven
-from hasteward_sql.comparison.dialect import TakeRows
+from hasteward_sql.comparison.dialect import KeeperOf, TakeRows, no_keeper
 from hasteward_sql.comparison.tables import NULL, SEPARATOR, Table, TableName
+from hasteward_sql.long_values import MARK, Spelling, ValueKeeper
 from hasteward_sql.postgresql.facts.encoding import encoded, printable
+from hasteward_sql.postgresql.facts.long_rows import RowAbridger
 from hasteward_sql.postgresql.facts.manifest import Catalog, DatabaseEntry
 from hasteward_sql.postgresql.facts.statements import END_OF_ROWS, QUALIFIED, Part, Splitter
 from hasteward_sql.postgresql.names import AIDS_SCHEMA, NEW_PREFIX, OLD_PREFIX
 from hasteward_sql.postgresql.restore.rows.schema import Relation, Schema, names_of
-from hasteward_sql.postgresql.restore.rows.values import Respelling, in_utf8, respelling
+from hasteward_sql.postgresql.restore.rows.values import Respelling, in_utf8, long_spelling, respelling
 
 _COPY = re.compile(rb"COPY (%s) (.*)FROM stdin;\n" % QUALIFIED, re.DOTALL)
 _ENCODING = re.compile(rb"SET client_encoding = '(\w+)';")
@@ -50,21 +52,43 @@ _NOT_ROWS = TableNote(
 class _Copy:
     """Normalises the rows of one COPY, so that equal rows of two dumps have equal bytes."""
 
-    def __init__(self, root: Relation, columns: Sequence[str], copied: Sequence[str]) -> None:
+    def __init__(
+        self,
+        root: Relation,
+        columns: Sequence[str],
+        copied: Sequence[str],
+        *,
+        encoding: str,
+        keeper: ValueKeeper | None,
+    ) -> None:
         """Prepare to reorder rows from the column order `copied` into `columns`, and to respell their values.
 
         `root` is the table, or the topmost parent of a partition. Its column types tell which values, such as
-        timestamps with a time zone, can be spelled in several ways.
+        timestamps with a time zone, can be spelled in several ways. The `keeper` gets the long values.
         """
         self.table = root.name
         self._order = [copied.index(name) for name in columns]
         self._is_in_order = columns == copied
+        self._encoding = encoding
+        self._types = {position: root.column(name).type for position, name in enumerate(copied)}
         self._respellings: list[Respelling] = []
-        for position, name in enumerate(copied):
-            if rule := respelling(position, root.column(name).type):
+        for position, column_type in self._types.items():
+            if rule := respelling(position, column_type):
                 self._respellings.append(rule)
+        self._abridger = RowAbridger(self._long_spelling, keeper)
 
-    def normalized(self, rows: bytes) -> bytes:
+    def feed(self, data: bytes) -> bytes:
+        """Return the normalised rows that `data` completes."""
+        rows = self._abridger.feed(data)
+        if rows == END_OF_ROWS or rows.endswith(b"\n" + END_OF_ROWS):
+            rows = rows.removesuffix(END_OF_ROWS)
+        return self._normalized(in_utf8(rows, self._encoding)) if rows else b""
+
+    def _long_spelling(self, position: int, beginning: bytes) -> Spelling:
+        # A damaged row may have too many values.
+        return long_spelling(self._types.get(position, ""), self._encoding, beginning)
+
+    def _normalized(self, rows: bytes) -> bytes:
         """Return complete `rows` in the root table's column order, with one spelling for each value.
 
         Usually nothing has to change. So the whole block is first searched for each rule's `sign`, a pattern
@@ -84,8 +108,9 @@ class _Copy:
             table = printable(".".join(self.table))
             raise Unproven(f"a row of table {table} in the dump lacks values or has too many")
         for rule in rules:
-            if values[rule.position] != NULL:
-                values[rule.position] = rule.respell(values[rule.position])
+            value = values[rule.position]
+            if value != NULL and not value.startswith(MARK):
+                values[rule.position] = rule.respell(value)
         return SEPARATOR.join([values[position] for position in self._order]) + b"\n"
 
 
@@ -98,6 +123,7 @@ class RowReader:
         take_rows: TakeRows,
         wants_rows: Callable[[TableName], bool],
         standalone: TableName = (),
+        keeper_of: KeeperOf = no_keeper,
     ) -> None:
         """Prepare to read `database`. `take_rows` gets the rows of each table that `wants_rows` accepts.
 
@@ -108,10 +134,10 @@ class RowReader:
         self._database = database
         self._take_rows = take_rows
         self._wants_rows = wants_rows
+        self._keeper_of = keeper_of
         self._splitter = Splitter()
         self._is_in_database = False
         self._copy: _Copy | None = None
-        self._unfinished_row: list[bytes] = []
         #: by root: the order of the values that are passed on, and the number of COPY statements
         self._columns: dict[TableName, tuple[str, ...]] = {}
         self._copies = Counter[TableName]()
@@ -129,8 +155,8 @@ class RowReader:
         for part, text in self._splitter.feed(data):
             if part is Part.STATEMENT:
                 self._read_statement(in_utf8(text, self.encoding))
-            elif part is Part.ROWS and self._copy is not None:
-                self._read_rows(self._copy, text)
+            elif part is Part.ROWS and self._copy and (rows := self._copy.feed(text)):
+                self._take_rows(self._copy.table, rows)
 
     def finish(self, catalog: Mapping[str, Any]) -> Mapping[TableName, Table]:
         """End the dump and return its tables. Partitions count as part of their root table.
@@ -183,20 +209,7 @@ class RowReader:
             return None
         if _is_internal(name) or not self._wants_rows(name):
             return None
-        return _Copy(root, columns, copied)
-
-    def _read_rows(self, copy: _Copy, data: bytes) -> None:
-        """Pass on the complete rows in `data`, and keep an unfinished last row for the next call."""
-        end = data.rfind(b"\n") + 1
-        if not end:
-            self._unfinished_row.append(data)
-            return
-        rows = b"".join([*self._unfinished_row, data[:end]])
-        self._unfinished_row = [data[end:]]
-        if rows == END_OF_ROWS or rows.endswith(b"\n" + END_OF_ROWS):
-            rows = rows.removesuffix(END_OF_ROWS)
-        if rows:
-            self._take_rows(copy.table, copy.normalized(in_utf8(rows, self.encoding)))
+        return _Copy(root, columns, copied, encoding=self.encoding, keeper=self._keeper_of(name))
 
     def _why_unread(self, root: Relation, entry: DatabaseEntry | None) -> TableNote | None:
         """Return why the dump does not give all rows of a table, or None if it does.

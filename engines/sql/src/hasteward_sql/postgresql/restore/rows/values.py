@@ -10,7 +10,9 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from functools import partial
 
+from hasteward_sql.long_values import Spelling, whole_length
 from hasteward_sql.postgresql.facts.encoding import codec_of, decoded, encoded
 
 Respell = Callable[[bytes], bytes]
@@ -27,6 +29,10 @@ _TIMESTAMP = re.compile(
 #: the calendar repeats after so many years
 _CYCLE = 400
 _ARRAY_ELEMENT = re.compile(rb'"((?:[^"\\]|\\.)*)"|[^{},]+')
+_HEX_OPENING = rb"\\x"
+#: an element in the hex format; in the escape format, a digit or a backslash follows these backslashes
+_HEX_ELEMENT = rb'"\\\\x'
+_WHOLE_BYTES = re.compile(rb"(?:[^\\]++|\\\\\\\\|\\\\[0-7]{3})*+")
 #: Python would turn this character of EUC_JP into the tilde of ASCII
 _EUC_TILDE = b"\x8f\xa2\xb7"
 #: within a family, a value is spelled the same in every type
@@ -80,6 +86,21 @@ def respelling(position: int, column_type: str) -> Respelling | None:
     if name == "bytea[]":
         return Respelling(position, re.compile(earlier_columns + rb"[{\[]"), _bytea_array_in_hex)
     return None
+
+
+def long_spelling(column_type: str, encoding: str, beginning: bytes) -> Spelling:
+    """Return what does to a long value in pieces what `in_utf8` and `respelling` do to a short value.
+
+    An array that needs respelling is read whole.
+    """
+    name = _type_name(column_type)
+    if name == "bytea" and not beginning.startswith(_HEX_OPENING):
+        return Spelling(_bytea_digits, cut=_whole_bytes_length, opening=_HEX_OPENING)
+    is_hex = name == "bytea" or (name == "bytea[]" and _HEX_ELEMENT in beginning)
+    rule = None if is_hex else respelling(0, column_type)
+    if rule:
+        return Spelling(rule.respell, cut=lambda _text: 0)
+    return Spelling(partial(in_utf8, encoding=encoding), cut=partial(whole_length, codec=codec_of(encoding)))
 
 
 def fold_of(column_type: str, *, ignores_case: bool) -> Respell | None:
@@ -181,7 +202,17 @@ def _hex_digits(text: bytes) -> bytes:
 
 def _bytea_in_hex(value: bytes) -> bytes:
     """Return a bytea value of COPY in the hex format, whichever ``bytea_output`` the dump had."""
-    return rb"\\x" + _hex_digits(unescaped(value))
+    return _HEX_OPENING + _bytea_digits(value)
+
+
+def _bytea_digits(value: bytes) -> bytes:
+    return _hex_digits(unescaped(value))
+
+
+def _whole_bytes_length(text: bytes) -> int:
+    """Return the length of a bytea's `text` in the escape format without an unfinished escape at its end."""
+    whole = _WHOLE_BYTES.match(text)
+    return whole.end() if whole else 0
 
 
 def _bytea_array_in_hex(value: bytes) -> bytes:

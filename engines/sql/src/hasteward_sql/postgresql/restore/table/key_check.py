@@ -31,6 +31,7 @@ from hasteward_sql.postgresql.collect.client import (
     without_prompt,
 )
 from hasteward_sql.postgresql.facts.encoding import ANY_BYTES, printable
+from hasteward_sql.postgresql.facts.long_rows import RowAbridger
 from hasteward_sql.postgresql.facts.manifest import catalog_of
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.facts.table.names import QualifiedName
@@ -249,14 +250,11 @@ class _Sides:
         login = self.login
         listed = literal(", ".join(map(identifier, columns)))
         script = read_only_session(login, 0) + ANY_BYTES + _COPY.format(oid=name.oid, columns=listed)
-        unfinished = bytearray()
+        abridger = RowAbridger()
 
         def write(data: bytes | memoryview) -> None:
-            start = len(unfinished)
-            unfinished.extend(data)
-            if end := unfinished.rfind(b"\n", start) + 1:
-                take(columns, bytes(unfinished[:end]))
-                del unfinished[:end]
+            if rows := abridger.feed(bytes(data)):
+                take(columns, rows)
 
         argv = psql(self.context, login, self.table.database)
         what = f"the rows of {name}"
