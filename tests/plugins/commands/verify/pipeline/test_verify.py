@@ -28,6 +28,8 @@ from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter
 from hasteward.domain.snapshots.verdict import VerdictResult
 from hasteward.pipelines.snapshots.catalog import find_snapshot, list_backups
 from hasteward.testing import Approval, ToyEngine, ToyWorld
+from hasteward_commands.verify.pipeline import run, scratch_restore
+from hasteward_commands.verify.pipeline.run import VerifyParameters
 from hasteward_commands.verify.pipeline.verdict import VerifyResult
 
 END = b"-- the end\n"
@@ -379,3 +381,37 @@ def test_what_the_server_has_only_reworded_is_no_difference(
     monkeypatch.setattr(engine.hooks, "drill", rewording)
 
     assert world.verify(engine).differences == ()
+
+
+@pytest.mark.parametrize(("rows", "saves"), [(ROWS, 1), (b"a 9\n" + END, 2)], ids=["verified", "differs"])
+def test_restic_opens_the_repository_while_the_server_works_and_stores_only_the_true_verdict(
+    world: ToyWorld, rows: bytes, saves: int
+) -> None:
+    restores(world, rows)
+    before = len(world.repository.listed)
+    #: each start of restic, with the number of scratch servers at that moment
+    starts: list[tuple[str, int]] = []
+
+    def note(call: str) -> None:
+        if call in {"read", "save"}:
+            starts.append((call, len(world.helpers)))
+
+    world.repository.on_call = note
+    request = VerifyParameters(options=world.drill, early=True)
+    result = run.verify(world.engine, world.context(), world.cluster, world.repository, request)
+
+    assert starts == [("read", 0), *[("save", 1)] * saves]
+    assert [stored.tags.verdict for stored in world.repository.listed[before:]] == [result.result]
+    assert (result.result is VerdictResult.VERIFIED) == (rows == ROWS)
+
+
+def test_no_restic_waits_for_the_verdict_on_a_large_dump(
+    world: ToyWorld, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(scratch_restore, "_SOON_READ_BACK", 1)
+    calls: list[str] = []
+    world.repository.on_call = world.servers.on_run = calls.append
+
+    verify(world)
+
+    assert [call for call in calls if call in {"toydump", "save"}] == ["toydump", "save"]

@@ -39,8 +39,8 @@ class VerifyParameters:
     """Which snapshot to verify, and how.
 
     `snapshot` is as for a restore. `instance` selects the diverged dump of that member. `selection` is what
-    ``latest`` should hold. With `early`, restic locks the repository while the manifest is read, which a dry
-    run must not do.
+    ``latest`` should hold. With `early`, restic locks the repository while the manifest is read, and begins
+    to read the data while the server starts, which a dry run must not do.
     """
 
     snapshot: str = LATEST
@@ -85,7 +85,7 @@ def verify(
             warn(warning)
         writer = VerdictWriter(context, repository, entry, stack)
         test = RestoreTestRun(engine, guarded_context, cluster, repository, entry, manifest, writer)
-        result = test.run(request.options)
+        result = test.run(request.options, early=request.early)
         seconds = round(context.clock.monotonic() - begun, 3)
         return replace(result, seconds=seconds, verdict=writer.commit())
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import errno
 from collections import deque
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack
+from contextlib import AbstractContextManager, ExitStack, nullcontext
 from dataclasses import dataclass, replace
 
 from hasteward.domain.capability import Capability
@@ -51,6 +51,8 @@ _SCRATCH_HINT = (
     "provide what is missing: --scratch-setting, --scratch-image and --programs configure the scratch"
     " server; TMPDIR or --scratch-storage-class selects its storage"
 )
+#: A larger dump is read back for so long that a restic which waits for the verdict might lose its lock.
+_SOON_READ_BACK = 1024**3
 _PROGRESS_BYTES = 4 * 1024 * 1024
 
 
@@ -81,8 +83,11 @@ class RestoreTestRun:
     manifest: Manifest
     writer: VerdictWriter
 
-    def run(self, options: DrillOptions) -> VerifyResult:
-        """Start a scratch server, test the snapshot in it, and begin to store the verdict."""
+    def run(self, options: DrillOptions, *, early: bool) -> VerifyResult:
+        """Start a scratch server, test the snapshot in it, and begin to store the verdict.
+
+        With `early`, restic begins to read a dump while the server starts.
+        """
         snapshot = self.entry.snapshot
         if snapshot.size not in {None, self.manifest.size}:
             return self._locate_damage()
@@ -90,6 +95,7 @@ class RestoreTestRun:
         context = replace(self.context, reporter=_ScratchReporter(self.context.reporter))
         drill = spec.drill(context=context, cluster=self.cluster, manifest=self.manifest, options=options)
         with ExitStack() as stack:
+            begun = stack.enter_context(self._read()) if early and not snapshot.is_tree else None
             try:
                 server = stack.enter_context(drill)
             except HastewardError as error:
@@ -99,7 +105,13 @@ class RestoreTestRun:
             if server is None:
                 return VerifyResult(snapshot.id, None)
             # The verdict is begun here, so that restic opens the repository while the server is removed
-            return self.writer.begin(self._test_in(server))
+            return self.writer.begin(self._test_in(server, begun))
+
+    def _read(self) -> AbstractContextManager[Iterator[memoryview]]:
+        snapshot = self.entry.snapshot
+        return self.repository.read(
+            snapshot.id, snapshot.path, stall_seconds=self.context.tuning.stall_seconds
+        )
 
     def _locate_damage(self) -> VerifyResult:
         """Find the damage in a snapshot whose size differs from its manifest, and begin to store the verdict.
@@ -116,14 +128,17 @@ class RestoreTestRun:
             return VerifyResult(snapshot.id, None)
         return self.writer.begin(self._differs(self._find_damage()))
 
-    def _test_in(self, server: ScratchServer) -> VerifyResult:
+    def _test_in(self, server: ScratchServer, begun: Iterator[memoryview] | None) -> VerifyResult:
         """Restore the snapshot into `server` and compare it. If that fails, decide whether the backup is bad.
 
         A failure counts as "differs" only if the stored bytes are damaged or their content cannot be loaded.
-        Any other failure is raised, and gives no verdict.
+        Any other failure is raised, and gives no verdict. `begun` is the dump, if restic reads it already.
         """
         try:
-            return self._compare_tree(server) if self.entry.snapshot.is_tree else self._compare_dump(server)
+            if self.entry.snapshot.is_tree:
+                return self._compare_tree(server)
+            with self._read() if begun is None else nullcontext(begun) as chunks:
+                return self._compare_dump(server, chunks)
         except HastewardError as error:
             problems = self._find_damage()
             if not problems and isinstance(error, Unproven) and error.code in _CONTENT_ERRORS:
@@ -179,7 +194,7 @@ class RestoreTestRun:
         seconds = round(context.clock.monotonic() - begun, 3)
         return VerifyResult(snapshot.id, VerdictResult.VERIFIED, (), seconds)
 
-    def _compare_dump(self, server: ScratchServer) -> VerifyResult:
+    def _compare_dump(self, server: ScratchServer, chunks: Iterator[memoryview]) -> VerifyResult:
         """Restore a dump into `server`, dump the server again, and compare the objects in the two dumps."""
         context = self.context
         snapshot = self.entry.snapshot
@@ -187,22 +202,20 @@ class RestoreTestRun:
         stored = server.inventory()
         read_back = server.inventory()
         if stored is None or read_back is None:
-            return self._only_load(server)
-        stall = context.tuning.stall_seconds
-        with self.repository.read(snapshot.id, snapshot.path, stall_seconds=stall) as chunks:
-            recorded_chunks = _record_sections(chunks, self.manifest.sections, stored)
-            source = StoredSections(
-                context, self.repository, snapshot, lambda: self.manifest, recorded_chunks
-            )
-            begun = context.clock.monotonic()
-            outcome = server.restore(source)
-            seconds = round(context.clock.monotonic() - begun, 3)
-            # read the sections that the restore did not need: they are compared too
-            deque(recorded_chunks, maxlen=0)
+            return self._only_load(server, chunks)
+        recorded_chunks = _record_sections(chunks, self.manifest.sections, stored)
+        source = StoredSections(context, self.repository, snapshot, lambda: self.manifest, recorded_chunks)
+        begun = context.clock.monotonic()
+        outcome = server.restore(source)
+        seconds = round(context.clock.monotonic() - begun, 3)
+        # read the sections that the restore did not need: they are compared too
+        deque(recorded_chunks, maxlen=0)
         for lack in outcome.lacks:
             context.reporter.emit(Warned("verify.lacks", f"a restore of this backup lacks {lack.text}"))
         context.reporter.emit(StepDone("verify", f"restored in {seconds:.1f} s", routine=True))
         context.reporter.emit(PhaseStarted("verify", "reading it back, and comparing", routine=True))
+        if self.manifest.size <= _SOON_READ_BACK:
+            self.writer.expect(VerifyResult(snapshot.id, VerdictResult.VERIFIED, (), seconds))
         restored = _InventorySink(context, read_back, self.manifest.size)
         proof = server.dump(restored)
         # No proof means that the data has loaded, but cannot be read back without a key (it is sealed).
@@ -211,10 +224,10 @@ class RestoreTestRun:
         result = VerdictResult.DIFFERS if problems else verdict
         return VerifyResult(snapshot.id, result, problems, seconds)
 
-    def _only_load(self, server: ScratchServer) -> VerifyResult:
+    def _only_load(self, server: ScratchServer, chunks: Iterator[memoryview]) -> VerifyResult:
         """Restore a dump into a `server` that cannot be compared with it."""
         snapshot = self.entry.snapshot
-        server.restore(StoredSections(self.context, self.repository, snapshot, lambda: self.manifest))
+        server.restore(StoredSections(self.context, self.repository, snapshot, lambda: self.manifest, chunks))
         # Without a duration: such a test may do much less than a restore, so it is no forecast.
         return VerifyResult(snapshot.id, VerdictResult.LOADS)
 
