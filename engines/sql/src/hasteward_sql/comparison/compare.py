@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
-from itertools import chain
+from itertools import chain, filterfalse
 
 from hasteward import (
     ComparedTable,
@@ -22,12 +22,12 @@ from hasteward_sql.comparison import report
 from hasteward_sql.comparison.conflicts import Conflicts
 from hasteward_sql.comparison.dialect import Dialect, LiveDump, Script, TableScript
 from hasteward_sql.comparison.differences import Differences
-from hasteward_sql.comparison.loading import Loader, StoredRows, read_snapshot
+from hasteward_sql.comparison.loading import Loader, StoredRows, dump_size, read_snapshot
 from hasteward_sql.comparison.pairs import TablePair
 from hasteward_sql.comparison.repairs import TableRepair
 from hasteward_sql.comparison.review import rows_for_review
 from hasteward_sql.comparison.scope import Relations, Scope, resolve
-from hasteward_sql.comparison.storage import NoSpace, open_storage
+from hasteward_sql.comparison.storage import NoSpace, Storage, open_storage
 from hasteward_sql.comparison.tables import Table, TableName
 
 Tables = Mapping[TableName, Table]
@@ -35,6 +35,10 @@ Tables = Mapping[TableName, Table]
 #: The live dump leaves out a few large tables that are not needed. Each is an argument of the dump program.
 _MOST_SKIPPED = 20
 _WORTH_SKIPPING = 1024 * 1024
+#: Up to this size, storing the rows of all tables costs less than reading the dump twice.
+_SMALL_DUMP = 32 * 1024 * 1024
+#: how many times its size a dump's rows may take in the storage, as ``ä`` in UTF-8 or bytes in hexadecimal
+_GROWTH = 3
 
 
 def compare_rows(
@@ -52,10 +56,15 @@ def compare_rows(
     with open_storage() as storage:
         rows = StoredRows(storage)
         context.reporter.emit(PhaseStarted("read", f"reading {_described(source)}"))
-        unrelated = _unrelated_tables(context, dialect, source, options)
+        unrelated = Counter[TableName]()
+        if options.tables and not _is_cheap_to_store(storage, dump_size(dialect, source)):
+            unrelated = _unrelated_tables(context, dialect, source, options)
         loader = Loader(dialect, rows, rows.older, wants_rows=lambda table: table not in unrelated)
         older = read_snapshot(context, dialect, source, loader)
         scope = resolve(dialect, older, options)
+        for table in filterfalse(scope.compares, older):
+            unrelated[table] += rows.size(table)
+            rows.discard(table)
 
         loader = Loader(dialect, rows, rows.newer, wants_rows=scope.compares)
         if options.against is None:
@@ -196,6 +205,15 @@ class Comparison:
         return report.compared_table(self._dialect, self._repairs[name], is_branch=self._scope.is_branch)
 
 
+def _is_cheap_to_store(storage: Storage, size: int) -> bool:
+    """Return whether a dump of `size` bytes is so small that the rows of unneeded tables do no harm."""
+    try:
+        storage.require_space(_GROWTH * size)
+    except NoSpace:
+        return False
+    return size <= _SMALL_DUMP
+
+
 @dataclass(frozen=True, slots=True)
 class _Measurer:
     """The `ValueKeeper` that only adds the long values of a `table` to its size."""
@@ -216,11 +234,9 @@ def _unrelated_tables(
     """Return the tables that no foreign key makes relevant to ``--table``, with the bytes of their rows.
 
     Their rows need not be stored. Finding them takes an extra pass over the snapshot, because a dump may
-    define its foreign keys after all rows. Without ``--table`` the result is empty.
+    define its foreign keys after all rows.
     """
     sizes = Counter[TableName]()
-    if not options.tables:
-        return sizes
 
     def measure(table: TableName, lines: bytes) -> None:
         sizes[table] += len(lines)

@@ -46,11 +46,15 @@ class StoredRows:
         """Return the bytes of a table on both sides."""
         return self.older[table].size + self.newer[table].size + self._long_values[table].size
 
+    def discard(self, table: TableName) -> None:
+        """Free the space of a table."""
+        for store in (self.older[table], self.newer[table], self._long_values[table]):
+            if store.size:
+                store.clear()
+
     def give_up(self, table: TableName, error: NoSpace) -> None:
         """Free the space of a table, which is then not compared."""
-        self.older[table].clear()
-        self.newer[table].clear()
-        self._long_values[table].clear()
+        self.discard(table)
         self.given_up[table] = TableNote("rows.no_space", f"{error}; {MORE_SPACE}")
 
     def _store(self, table: TableName, data: bytes, append: Callable[[bytes], None]) -> None:
@@ -155,12 +159,18 @@ class Loader:
             self._buffer.clear()
 
 
+def dump_size(dialect: Dialect, source: RestoreSource) -> int:
+    """Return the bytes that `read_snapshot` reads."""
+    keys = dialect.sections(source.manifest)
+    return sum(section.length for section in source.manifest.sections if section.key in keys)
+
+
 def read_snapshot(
     context: EngineContext, dialect: Dialect, source: RestoreSource, reader: DumpReader
 ) -> Mapping[TableName, Table]:
     """Pass the database's sections to `reader`, and return its tables. Raises Unproven for damaged data."""
     keys = dialect.sections(source.manifest)
-    total = sum(section.length for section in source.manifest.sections if section.key in keys)
+    total = dump_size(dialect, source)
     done = reported = 0
     for section, chunks in source.read(keys):
         reader.begin(section.kind, section.name)

@@ -26,6 +26,7 @@ RowEdits = Callable[[bytes], RowEdit | None]
 #: an identifier, and one with its schema
 NAME: Final = rb'(?:"(?:[^"]|"")*"|[^\s".,();]+)'
 QUALIFIED: Final = NAME + rb"\." + NAME
+_NAME = re.compile(NAME)
 _QUOTE = re.compile(rb"""['"]|\$(?:[A-Za-z_]\w*)?\$""")
 _QUOTED = re.compile(rb"""'[^']*'|"[^"]*"|(\$\w*\$).*?\1""", re.DOTALL)
 #: a function or an operator with its schema is not the server's own
@@ -36,6 +37,7 @@ _END = b"\n" + END_OF_ROWS
 _COMMENT_STARTS = (b"--", b"\\", b"\n")
 _COPY = re.compile(rb"COPY (%s) \((.*)\) FROM stdin;\n" % QUALIFIED, re.DOTALL)
 _LINE = re.compile(rb".*\n")
+_COMMENT_LINES = re.compile(rb"(?:(?:--|\\).*\n|\n)++")
 #: most statements have no quotes, and so need not be read line by line
 _PLAIN_STATEMENT = re.compile(rb"""[^'"$;]*;\n""")
 
@@ -53,8 +55,10 @@ class Part(Enum):
 class Splitter:
     """Splits a dump that arrives in chunks. `pending` counts the bytes of an unfinished line or statement."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, joins_comments: bool = False) -> None:
+        """With `joins_comments`, one piece may have several comments. Most lines of a schema are comments."""
         self.pending = 0
+        self._comment = _COMMENT_LINES if joins_comments else _LINE
         self._line: list[bytes] = []
         self._statement: list[bytes] = []
         self._quote = b""
@@ -95,7 +99,7 @@ class Splitter:
         if self.pending:
             return None
         if data.startswith(_COMMENT_STARTS, start):
-            comment = _LINE.match(data, start)
+            comment = self._comment.match(data, start)
             return (Part.COMMENT, comment[0]) if comment else None
         statement = _PLAIN_STATEMENT.match(data, start)
         return self._finish_statement(statement[0]) if statement else None
@@ -219,7 +223,9 @@ class _RowEditor:
 
 def unquoted(names: bytes) -> tuple[bytes, ...]:
     """Return the identifiers in a qualified name or a list, without their quotes."""
-    identifiers = re.findall(NAME, names)
+    identifiers = _NAME.findall(names)
+    if b'"' not in names:
+        return tuple(identifiers)
     return tuple(name[1:-1].replace(b'""', b'"') if name.startswith(b'"') else name for name in identifiers)
 
 

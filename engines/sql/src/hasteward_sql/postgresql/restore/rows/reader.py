@@ -135,7 +135,7 @@ class RowReader:
         self._take_rows = take_rows
         self._wants_rows = wants_rows
         self._keeper_of = keeper_of
-        self._splitter = Splitter()
+        self._splitter = Splitter(joins_comments=True)
         self._is_in_database = False
         self._copy: _Copy | None = None
         #: by root: the order of the values that are passed on, and the number of COPY statements

@@ -10,7 +10,7 @@ import re
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from functools import partial
+from functools import lru_cache, partial
 
 from hasteward_sql.long_values import Spelling, whole_length
 from hasteward_sql.postgresql.facts.encoding import codec_of, decoded, encoded
@@ -26,6 +26,8 @@ _TIMESTAMP = re.compile(
     rb"(?P<year>\d{4,})(?P<rest>-\d\d-\d\d \d\d:\d\d:\d\d)(?P<fraction>\.\d+|)"
     rb"(?P<sign>[+-])(?P<hours>\d\d)(?::(?P<minutes>\d\d))?(?::(?P<seconds>\d\d))?(?P<era> BC)?"
 )
+#: Many tables share few types, so answers about them are cached.
+_KNOWN_TYPES = 4096
 #: the calendar repeats after so many years
 _CYCLE = 400
 _ARRAY_ELEMENT = re.compile(rb'"((?:[^"\\]|\\.)*)"|[^{},]+')
@@ -71,6 +73,7 @@ def unescaped(value: bytes) -> bytes:
     return _ESCAPE.sub(lambda escape: _CONTROLS.get(escape[1], escape[1]), value)
 
 
+@lru_cache(_KNOWN_TYPES)
 def respelling(position: int, column_type: str) -> Respelling | None:
     """Return how to normalise the column at `position`, or None if its type has only one spelling.
 
@@ -141,6 +144,7 @@ def keeps_values(old_type: str, new_type: str) -> bool:
     return old_modifier == new_modifier or old_name in {"character varying", "bit varying"}
 
 
+@lru_cache(_KNOWN_TYPES)
 def _type_name(column_type: str) -> str:
     """Return a type's name without its modifier; citext also loses its schema, which the user chooses."""
     name = _MODIFIER.sub("", column_type)
