@@ -55,8 +55,9 @@ def test_long_values_are_compared_and_come_back_exactly(shop: Shop) -> None:
 
 
 def test_a_comparison_holds_less_than_one_copy_of_a_long_row(shop: Shop) -> None:
+    """The row has 14 MiB. The buffers of the live dump take up to 11."""
     create_files(shop)
-    body, data = text(shop, "0123456789", MIB // 2), repeated(shop, b"ab", 2 * MIB)
+    body, data = text(shop, "0123456789", MIB), repeated(shop, b"ab", 2 * MIB)
     shop.sql(f"INSERT INTO files VALUES (1, {body}, {data}, NULL)")
     before = shop.sql(CHECKSUMS)
     shop.backup()
@@ -72,5 +73,5 @@ def test_a_comparison_holds_less_than_one_copy_of_a_long_row(shop: Shop) -> None
     shop.sql("DELETE FROM files")
     shop.apply()
 
-    assert peak < 8 * MIB
+    assert peak < 14 * MIB
     assert shop.sql(CHECKSUMS) == before
