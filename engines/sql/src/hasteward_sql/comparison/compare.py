@@ -20,7 +20,7 @@ from hasteward import (
 )
 from hasteward_sql.comparison import report
 from hasteward_sql.comparison.conflicts import Conflicts
-from hasteward_sql.comparison.dialect import Dialect, LiveDump, Script, TableScript
+from hasteward_sql.comparison.dialect import Dialect, LiveDump, Needs, Script, TableScript
 from hasteward_sql.comparison.differences import Differences
 from hasteward_sql.comparison.loading import Loader, StoredRows, dump_size, read_snapshot
 from hasteward_sql.comparison.pairs import TablePair
@@ -69,7 +69,7 @@ def compare_rows(
         loader = Loader(dialect, rows, rows.newer, wants_rows=scope.compares)
         if options.against is None:
             context.reporter.emit(PhaseStarted("read", f"reading the live database {options.database}"))
-            proof = live_dump(loader, _tables_to_skip(older, unrelated))
+            proof = live_dump(loader, Needs(_tables_to_skip(older, unrelated), only=scope.related))
             newer = loader.finish(proof.catalog)
         else:
             context.reporter.emit(PhaseStarted("read", f"reading {_described(options.against)}"))

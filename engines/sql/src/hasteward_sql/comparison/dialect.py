@@ -15,8 +15,18 @@ from hasteward_sql.long_values import ReadValue, ValueKeeper
 TakeRows = Callable[[TableName, bytes], None]
 #: Returns what keeps the long values of a table; None if their stand-ins are enough.
 KeeperOf = Callable[[TableName], ValueKeeper | None]
-#: Dumps the live database through a `SectionWriter`. It may leave out the rows of the tables that are given.
-LiveDump = Callable[[DumpSink, Sequence[TableName]], DumpProof]
+
+
+@dataclass(frozen=True, slots=True)
+class Needs:
+    """A live dump may leave out the rows of some tables. If there are `only` tables, it needs no others."""
+
+    without_rows: Sequence[TableName]
+    only: Collection[TableName]
+
+
+#: Dumps the live database through a `SectionWriter`.
+LiveDump = Callable[[DumpSink, Needs], DumpProof]
 
 
 def no_keeper(_table: TableName) -> None:

@@ -95,7 +95,8 @@ _DEFAULT_SETTINGS: Final = {
 }
 #: Arguments: the folder, the superuser, the major version, the server's options, lines of postgresql.conf. A
 #: line that starts with "?" is left out, and printed, if the server rejects it. So is a line with "~", but
-#: silently. The server runs without network if we may create a network namespace.
+#: silently. Such lines are tried together first. The server runs without network if we may create a
+#: network namespace.
 _START_SCRIPT = (
     SERVER_FUNCTIONS
     + r"""
@@ -107,11 +108,15 @@ mkdir -m 700 "$d/run" "$d/spaces" &&
 initdb -D "$d/data" -U "$u" -A trust -E UTF8 --locale=C --no-sync >"$d/log" 2>&1 ||
   { tail -n 3 "$d/log" >&2; exit 1; }
 f=$d/data/postgresql.conf
+accepts() {
+  for l do case $l in [?~]*) printf '%s\n' "${l#?}" ;; esac; done >"$d/try.conf"
+  postgres -D "$d/data" -c config_file="$d/try.conf" -C port >/dev/null 2>&1
+}
+all=true; accepts "$@" || all=false
 for c do
   case $c in
-    [?~]*) k=$c c=${c#?}; printf '%s\n' "$c" >"$d/one.conf"
-      postgres -D "$d/data" -c config_file="$d/one.conf" -C port >/dev/null 2>&1 ||
-        { [ "$k" = "~$c" ] || printf 'without %s\n' "$c"; continue; } ;;
+    [?~]*) k=$c c=${c#?}
+      $all || accepts "$k" || { [ "$k" = "~$c" ] || printf 'without %s\n' "$c"; continue; } ;;
   esac
   printf '%s\n' "$c" >>"$f"
 done

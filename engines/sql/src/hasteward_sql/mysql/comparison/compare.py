@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from typing import NoReturn
@@ -18,8 +18,8 @@ from hasteward import (
     Selection,
 )
 from hasteward_sql.comparison.compare import compare_rows
+from hasteward_sql.comparison.dialect import Needs
 from hasteward_sql.comparison.live_server import compare_admitted
-from hasteward_sql.comparison.tables import TableName
 from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.collect.look import is_co_primary, read_look
 from hasteward_sql.mysql.comparison.dialect import MysqlDialect
@@ -50,8 +50,8 @@ def compare_with_server(
         look=look,
     )
 
-    def live_dump(sink: DumpSink, without_rows: Sequence[TableName]) -> DumpProof:
-        return dump(sink, dialect.selection(without_rows))
+    def live_dump(sink: DumpSink, needs: Needs) -> DumpProof:
+        return dump(sink, dialect.selection(needs.without_rows))
 
     schema = options.database.lower() if server.lower_case == 1 else options.database
     compare = partial(compare_rows, context, dialect, source, options, live_dump)
@@ -73,7 +73,7 @@ def without_position(server: Server) -> Server:
     return replace(server, found={**server.found, LOG_BIN: "OFF"})
 
 
-def _no_live_dump(_sink: DumpSink, _without_rows: Sequence[TableName]) -> NoReturn:
+def _no_live_dump(_sink: DumpSink, _needs: Needs) -> NoReturn:
     """Stand in for the dump of the live data where two backups are compared. It is never called."""
     raise AssertionError("two backups are compared without a server")
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
 
@@ -20,12 +19,13 @@ from hasteward import (
     Suggestion,
 )
 from hasteward_sql.comparison.compare import compare_rows
+from hasteward_sql.comparison.dialect import Needs
 from hasteward_sql.comparison.live_server import compare_admitted
-from hasteward_sql.comparison.tables import TableName
 from hasteward_sql.postgresql.collect.catalog import read_globals
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.collect.look import read_look
 from hasteward_sql.postgresql.comparison.dialect import PostgresDialect
+from hasteward_sql.postgresql.comparison.narrowing import relations_to_dump
 from hasteward_sql.postgresql.dump.databases import Source
 from hasteward_sql.postgresql.dump.run import write
 from hasteward_sql.postgresql.dump.selection import choose_databases
@@ -56,17 +56,18 @@ def compare_with_live(
             code="dump.no_such_database",
         )
 
-    def dump_live(sink: DumpSink, unneeded: Sequence[TableName]) -> DumpProof:
-        """Dump the live database, without the rows of tables that are `unneeded` or cannot be read."""
+    def dump_live(sink: DumpSink, needs: Needs) -> DumpProof:
+        """Dump the live database, without the rows of tables that are not needed or cannot be read."""
         skipped = _under_row_security(context, server.login, database)
-        for table in unneeded:
+        for table in needs.without_rows:
             for schema, name in dialect.with_partitions(table):
                 # Only ASCII names are passed to pg_dump: the live encoding may lack other characters.
                 if (schema + name).isascii():
                     skipped.append((schema, name))
         # pg_dump gets one name on each line, so a name with a line break cannot be passed.
         without_rows = ExcludedRows(tuple(name for name in skipped if "".join(name).isprintable()))
-        narrowed = replace(choice, without_rows={database: without_rows})
+        relations = relations_to_dump(context, server.login, database, needs.only)
+        narrowed = replace(choice, without_rows={database: without_rows}, relations=tuple(relations))
         writer, catalog = write(context, server, sink, server_globals, narrowed, salvage=True)
         if database not in catalog["databases"]:
             raise RunFailed(
@@ -91,7 +92,7 @@ def compare_snapshots(
     return compare_rows(context, dialect, snapshot, options, _no_live_dump)
 
 
-def _no_live_dump(_sink: DumpSink, _unneeded: Sequence[TableName]) -> DumpProof:
+def _no_live_dump(_sink: DumpSink, _needs: Needs) -> DumpProof:
     raise AssertionError("two snapshots are compared without a server")
 
 

@@ -36,6 +36,7 @@ from hasteward_sql.postgresql.dump.selection import Choice
 from hasteward_sql.postgresql.facts.excluded_rows import shown
 from hasteward_sql.postgresql.facts.manifest import Catalog
 from hasteward_sql.postgresql.facts.memberships import membership_entry
+from hasteward_sql.postgresql.facts.table.names import QualifiedName
 
 #: Up to this number of databases, preparing shared sessions costs more time than it saves.
 _FEW_DATABASES = 4
@@ -86,6 +87,7 @@ def write(
     width = _session_count(context, login, *capacity) if shares_sessions else 0
     if not choice.unlogged_rows:
         pg_dump_options.append("--no-unlogged-table-data")
+    pg_dump_options += [f"--table={QualifiedName(*name).sql}" for name in choice.relations]
     databases = DatabaseWriter(
         context,
         replace(source, login=login),

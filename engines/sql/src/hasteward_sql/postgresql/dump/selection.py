@@ -122,6 +122,8 @@ class Choice:
     unlogged_rows: bool = True
     #: by database, the excluded tables of extensions, whose rows pg_dump leaves out anyway
     of_extensions: Mapping[str, ExcludedRows] = field(default_factory=dict)
+    #: for a comparison of one database: if there are any, only these tables and sequences are dumped
+    relations: tuple[Name, ...] = ()
 
     @property
     def names(self) -> list[str]:

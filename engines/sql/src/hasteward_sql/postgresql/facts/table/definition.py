@@ -24,6 +24,7 @@ _CREATE = re.compile(
     rb"CREATE (?:UNLOGGED )?(TABLE|FOREIGN TABLE|TYPE) (%s)(?: OF (%s))?" % ((QUALIFIED,) * 2)
 )
 _ATTACH = re.compile(rb"ALTER TABLE ONLY (%s) ATTACH PARTITION (%s) " % (QUALIFIED, QUALIFIED))
+_QUALIFIED = re.compile(QUALIFIED)
 _COPY = re.compile(rb"COPY (%s) " % QUALIFIED)
 _HEADING = re.compile(rb"-- Data for Name: (.*); Type: TABLE DATA; Schema: (.*); Owner: ")
 _TITLE = re.compile(r"-- Name: (.*); Type: (.*); Schema: (.*); Owner: ")
@@ -207,14 +208,15 @@ def parse_definition(statement: bytes) -> Definition | None:
         return None
     kind, name, of_type = created.groups(default=b"")
     rest = statement[created.end() :]
-    masked = _masked(rest)
+    may_be_related = b"\nINHERITS (" in rest or b"\nPARTITION BY " in rest
+    masked = _masked(rest) if may_be_related else b""
     inherits = re.search(rb"\nINHERITS \((.*?)\)", masked)
     parent_list = rest[inherits.start(1) : inherits.end(1)] if inherits else of_type
     return Definition(
         name=unquoted(name),
         kind=kind,
         statement=rest,
-        parents=[unquoted(parent) for parent in re.findall(QUALIFIED, parent_list)],
+        parents=[unquoted(parent) for parent in _QUALIFIED.findall(parent_list)],
         partitioned=b"\nPARTITION BY " in masked,
     )
 

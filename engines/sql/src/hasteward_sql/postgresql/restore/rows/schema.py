@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
+from functools import lru_cache
 
 from hasteward_sql.comparison.tables import Column, ForeignKey, TableName
 from hasteward_sql.counters import CounterPosition
@@ -14,6 +15,9 @@ from hasteward_sql.postgresql.facts.table.definition import ListedColumn, listed
 from hasteward_sql.postgresql.restore.rows.values import fold_of
 
 Key = tuple[str, ...]
+
+#: Thousands of tables are usually few tables, repeated for each tenant. So their parts are parsed only once.
+_REPEATED = 1024
 
 
 def _pattern(template: bytes) -> re.Pattern[bytes]:
@@ -62,6 +66,7 @@ _PARTITION_BY = _pattern(rb"\nPARTITION BY \w+ \(({names})\)")
 _CHUNK = re.compile(r"_hyper_\d+_\d+_chunk")
 
 
+@lru_cache(_REPEATED)
 def names_of(listed: bytes) -> tuple[str, ...]:
     """Return the unquoted identifiers in a qualified name or a list, such as ``public."Orders"``."""
     return tuple(map(decoded, unquoted(listed)))
@@ -116,13 +121,9 @@ class Relation:
 
         The dump does not declare a column that comes from an extension, so such a column gets an empty type.
         """
-        declared = self.columns.get(name, DeclaredColumn())
-        return Column(
-            name,
-            printable(declared.type),
-            is_required=declared.is_not_null and not declared.has_default,
-            fold=fold_of(declared.type, ignores_case=declared.ignores_case),
-        )
+        declared = self.columns.get(name) or DeclaredColumn()
+        is_required = declared.is_not_null and not declared.has_default
+        return _column(name, declared.type, is_required=is_required, ignores_case=declared.ignores_case)
 
     def is_not_null(self, name: str) -> bool:
         """Whether the table, or else each of its partitions, forbids NULL in the column."""
@@ -165,7 +166,7 @@ class Schema:
 
     def column(self, relation: Relation, name: str) -> Column:
         """Describe a column of `relation` for the comparison, with the next value of its sequence."""
-        sequence = relation.columns.get(name, DeclaredColumn()).sequence
+        sequence = relation.columns[name].sequence if name in relation.columns else ()
         if not sequence:
             return relation.column(name)
         upcoming = self._next_numbers.get(sequence)
@@ -235,7 +236,7 @@ class Schema:
         for parent_name in definition.parents:
             if parent := self.relations.get(tuple(map(decoded, parent_name))):
                 _inherit(relation, parent)
-        for listed in listed_columns(definition.statement):
+        for listed in _listed_columns(definition.statement):
             self._declare(relation, listed)
         self.relations[relation.name] = relation
 
@@ -284,6 +285,17 @@ class Schema:
             relation.foreign_keys.append(foreign_key)
         elif match := _NOT_FIRING.match(action):
             relation.triggers.pop(_trigger_name(match[1], match[2]), None)
+
+
+@lru_cache(_REPEATED)
+def _listed_columns(text: bytes) -> tuple[ListedColumn, ...]:
+    return tuple(listed_columns(text))
+
+
+@lru_cache(_REPEATED)
+def _column(name: str, column_type: str, *, is_required: bool, ignores_case: bool) -> Column:
+    fold = fold_of(column_type, ignores_case=ignores_case)
+    return Column(name, printable(column_type), is_required=is_required, fold=fold)
 
 
 def _sequence_in(definition: bytes) -> TableName:
