@@ -12,7 +12,8 @@ from tests.engines.sql.comparison.support.comparison_kit import Shop
 
 pytestmark = pytest.mark.servers
 
-MIB = 1024 * 1024
+#: fits into MariaDB's default packet, and exceeds the buffers of a live dump
+ROW_BYTES = 15_000_000
 CHECKSUMS = "SELECT id, md5(body), md5(data), md5(concat(doc)) FROM files ORDER BY id"
 
 
@@ -55,10 +56,8 @@ def test_long_values_are_compared_and_come_back_exactly(shop: Shop) -> None:
 
 
 def test_a_comparison_holds_less_than_one_copy_of_a_long_row(shop: Shop) -> None:
-    """The row has 14 MiB. The buffers of the live dump take up to 11."""
     create_files(shop)
-    body, data = text(shop, "0123456789", MIB), repeated(shop, b"ab", 2 * MIB)
-    shop.sql(f"INSERT INTO files VALUES (1, {body}, {data}, NULL)")
+    shop.sql(f"INSERT INTO files (id, body) VALUES (1, repeat('0123456789', {ROW_BYTES // 10}))")
     before = shop.sql(CHECKSUMS)
     shop.backup()
     shop.diff()  # loads the modules
@@ -73,5 +72,5 @@ def test_a_comparison_holds_less_than_one_copy_of_a_long_row(shop: Shop) -> None
     shop.sql("DELETE FROM files")
     shop.apply()
 
-    assert peak < 14 * MIB
+    assert peak < ROW_BYTES
     assert shop.sql(CHECKSUMS) == before
