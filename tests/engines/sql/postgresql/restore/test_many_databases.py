@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from hasteward import RunFailed, Unproven
+from hasteward import Algorithm, RunFailed, Unproven
+from hasteward.domain.snapshots.listing import entries
+from hasteward.domain.snapshots.verdict import VerdictResult
+from hasteward.streams.proof import new_digest
 
 from tests.engines.sql.postgresql.support import postgres_kit
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres
@@ -121,22 +125,53 @@ def test_an_error_in_a_shared_session_names_its_database_and_object(shops: tuple
     assert server.psql(OURS) == ""
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("ending", [b"SELECT $open$", b"/*", b"COPY public.orders (shop) FROM stdin;"])
-def test_a_dump_that_swallows_the_way_to_the_next_database_fails_the_restore(
-    shops: tuple[Postgres, Any], monkeypatch: pytest.MonkeyPatch, ending: bytes
-) -> None:
-    """No pg_dump writes such a dump, so its end is added on the way to psql."""
-    server, keeper = shops
-    monkeypatch.setattr(
-        "hasteward_sql.postgresql.restore.load.database.DatabaseLoader.closing",
-        lambda loader: ending + b"\n" if loader.name == "shop1" else b"",
-    )
+def change_the_end(keeper: Any, database: str, ending: bytes, *, with_digest: bool) -> None:
+    """Put `ending` in place of the last comment in the stored dump of `database`."""
+    files = keeper.repository.files
+    (entry,) = entries(keeper.repository.snapshots())
+    manifest = json.loads(files[entry.manifest_id])
+    (section,) = [
+        each for each in manifest["sections"] if (each["kind"], each["name"]) == ("database", database)
+    ]
+    start, end = section["offset"], section["offset"] + section["length"]
+    stored = files[entry.snapshot.id]
+    comment = b"-- PostgreSQL database dump complete"
+    dump = stored[start:end].replace(comment, ending.ljust(len(comment)))
+    files[entry.snapshot.id] = stored[:start] + dump + stored[end:]
+    if with_digest:
+        digest = new_digest(Algorithm(section["algorithm"]))
+        digest.update(dump)
+        section["digest"] = digest.hexdigest()
+        files[entry.manifest_id] = json.dumps(manifest).encode()
 
-    with pytest.raises((RunFailed, Unproven)):
-        keeper.restore(*SHOPS)
+
+@pytest.mark.long
+def test_a_changed_or_forged_dump_in_a_shared_session_changes_nothing(shops: tuple[Postgres, Any]) -> None:
+    """The forged dumps swallow the way to the next database, or try to take it themselves."""
+    server, keeper = shops
+    stored = dict(keeper.repository.files)
+    change_the_end(keeper, "shop1", b"-- changed", with_digest=False)
+    with pytest.raises(Unproven, match="database:shop1 in the repository does not match its digest"):
+        keeper.restore(*SHOPS[:4])
+
+    for ending in (b"SELECT $open$", b"/*", b"COPY public.orders FROM stdin;", b"\\connect postgres"):
+        keeper.repository.files.update(stored)
+        change_the_end(keeper, "shop0", ending, with_digest=True)
+        with pytest.raises((RunFailed, Unproven), match=r"the load of database shop[01] |within a statement"):
+            keeper.restore(*SHOPS[:4])
 
     assert server.psql(OURS) == ""
+
+
+@pytest.mark.long
+def test_a_superuser_and_a_scratch_server_share_sessions_too(shops: tuple[Postgres, Any]) -> None:
+    server, keeper = shops
+    before = look(server)
+
+    keeper.restore(*SHOPS[:4], as_superuser=True, keep_old=False)
+
+    assert list(differences(before, look(server))) == []
+    assert keeper.verify(programs=str(postgres_kit.debian())).result is VerdictResult.VERIFIED
 
 
 @pytest.mark.long
