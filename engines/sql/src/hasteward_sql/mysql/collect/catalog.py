@@ -232,15 +232,26 @@ def not_system_schema(column: str) -> str:
     return f"CAST({column} AS BINARY) NOT IN {SYSTEM}"
 
 
-_PROGRAMS = (
-    f"SELECT {as_hex(_PROGRAM)}, {as_hex('s')}, {as_hex('k')}, {as_hex('n')}, {as_hex('t')} FROM ("
-    "SELECT 'triggers' AS k, TRIGGER_SCHEMA AS s, TRIGGER_NAME AS n, EVENT_OBJECT_TABLE AS t"
-    " FROM information_schema.TRIGGERS"
-    f" WHERE {not_system_schema('EVENT_OBJECT_SCHEMA')}"
-    " UNION ALL SELECT ROUTINE_TYPE, ROUTINE_SCHEMA, ROUTINE_NAME, NULL FROM information_schema.ROUTINES"
-    " UNION ALL SELECT 'events', EVENT_SCHEMA, EVENT_NAME, NULL FROM information_schema.EVENTS"
-    ") AS programs ORDER BY k, s, n"
-)
+def _in_schemas(column: str, only: Collection[str]) -> str:
+    """Return an SQL condition that `column` names one of `only`, or else any non-system schema."""
+    if not only:
+        return not_system_schema(column)
+    return f"CAST({column} AS BINARY) IN ({', '.join(map(literal, only))})"
+
+
+def _programs_sql(only: Collection[str]) -> str:
+    """Return the query for stored programs. To find triggers, the server opens each table of the schemas."""
+    return (
+        f"SELECT {as_hex(_PROGRAM)}, {as_hex('s')}, {as_hex('k')}, {as_hex('n')}, {as_hex('t')} FROM ("
+        "SELECT 'triggers' AS k, TRIGGER_SCHEMA AS s, TRIGGER_NAME AS n, EVENT_OBJECT_TABLE AS t"
+        " FROM information_schema.TRIGGERS"
+        f" WHERE {_in_schemas('EVENT_OBJECT_SCHEMA', only)}"
+        " UNION ALL SELECT ROUTINE_TYPE, ROUTINE_SCHEMA, ROUTINE_NAME, NULL FROM information_schema.ROUTINES"
+        " UNION ALL SELECT 'events', EVENT_SCHEMA, EVENT_NAME, NULL FROM information_schema.EVENTS"
+        ") AS programs ORDER BY k, s, n"
+    )
+
+
 _CROSSING = "'crossing'"
 _CROSSINGS = (
     f"SELECT {as_hex(_CROSSING)}, {as_hex('CONSTRAINT_SCHEMA')}, {as_hex('TABLE_NAME')},"
@@ -257,13 +268,9 @@ def read_schemas(context: EngineContext, server: Server, *only: str) -> dict[str
 
 
 def _catalog_sql(server: Server, only: Collection[str]) -> str:
-    """Return the queries for schemas, tables and programs. `only` limits the tables to these schemas."""
-    if only:
-        condition = f"CAST(TABLE_SCHEMA AS BINARY) IN ({', '.join(map(literal, only))})"
-    else:
-        condition = not_system_schema("TABLE_SCHEMA")
-    tables = f"{_TABLES} WHERE {condition} ORDER BY TABLE_SCHEMA, TABLE_NAME"
-    return f"{_schemas_sql(server)}; {tables}; {_PROGRAMS}"
+    """Return the queries for schemas, tables and programs. `only` limits the tables and triggers."""
+    tables = f"{_TABLES} WHERE {_in_schemas('TABLE_SCHEMA', only)} ORDER BY TABLE_SCHEMA, TABLE_NAME"
+    return f"{_schemas_sql(server)}; {tables}; {_programs_sql(only)}"
 
 
 class _Schemas(dict[str, Schema]):

@@ -207,7 +207,8 @@ def activate(
         live = _create_parked_triggers(context, server, live, programs, alter=alter, journal=journal)
     before_views = [clear, _keeping_live_triggers(server, programs, live), b"\n"]
     try:
-        server.load(context, [*before_views, views], what=f"programs and views of {schema}", schema=schema)
+        what = f"programs and views of {schema}"
+        server.load(context, [*before_views, views], what=what, schema=schema, short=True)
     except RunFailed as error:
         remaining = _without_stale_trigger(context, schema, programs, error, lines_before=clear.count(b"\n"))
         if remaining:  # a trigger refers to a dropped column: try again without that trigger

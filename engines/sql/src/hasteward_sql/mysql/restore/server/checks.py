@@ -52,8 +52,9 @@ def check_source(manifest: Manifest, databases: Collection[str]) -> list[str]:
             hint=Hint("choose another snapshot: ", Suggestion("get backups")),
             code="restore.nothing",
         )
+    keys = {section.key for section in manifest.sections}
     for name in wanted:
-        if any(manifest.section(f"{kind}:{name}") is None for kind in ("tables", "programs", "views")):
+        if any(f"{kind}:{name}" not in keys for kind in ("tables", "programs", "views")):
             raise Refused(
                 f"the manifest lacks a section of {name}",
                 hint=Hint("choose another snapshot: ", Suggestion("get backups")),
