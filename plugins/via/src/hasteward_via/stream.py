@@ -11,12 +11,9 @@ import signal
 import subprocess
 import threading
 import time
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 from hasteward.ports.kubernetes import Channel, ExitStatus, Output, StreamBroken, StreamStalled
-
-if TYPE_CHECKING:
-    from hasteward_via.shared_logins import Master
 
 _CHUNK = 256 * 1024
 _PIPE_BYTES = 1024 * 1024
@@ -34,6 +31,16 @@ _CLOSE_WAIT_SECONDS = 0.25
 _SSH_FAILED = 255
 #: what ssh says when it cannot use the shared login, and so logs in by itself
 _NOT_SHARED = re.compile(rb"^(mux_client_\w+|Control socket connect\(.*\)): .*\r\n", re.MULTILINE)
+
+
+class SharedConnection(Protocol):
+    """What a stream needs of the master whose login it uses."""
+
+    #: set when a command has stalled
+    is_in_doubt: bool
+
+    def last_words(self) -> str:
+        """Return what ssh has said about the end of the connection; "" if it has not ended."""
 
 
 def _enlarge(pipe: int) -> bool:
@@ -80,7 +87,7 @@ class ProcessStream:
         stdout: int,
         *,
         stall_seconds: float,
-        master: Master | None = None,
+        master: SharedConnection | None = None,
     ) -> None:
         assert child.stderr is not None  # noqa: S101 - started with a pipe
         self._child = child
