@@ -107,11 +107,11 @@ def test_a_postgresql_inventory_holds_no_long_row_and_sees_each_of_its_bytes(chu
     columns: dict[str, list[bytes]] = {}
 
     with at_most(2 * MIB):
-        rows = read(PostgresInventory("", columns=columns), dump=dump, chunk=chunk)  # type: ignore[arg-type]
+        rows = read(PostgresInventory("", columns=columns), dump=dump, chunk=chunk)
 
     reordered = postgres_dump(b"%b\t3\na\t1\n%b\t2\n" % (value[:70_000], value), columns="v, id")
     assert rows.rows == 3
-    assert rows == read(PostgresInventory("", columns=columns), dump=reordered, chunk=len(dump))  # type: ignore[arg-type]
+    assert rows == read(PostgresInventory("", columns=columns), dump=reordered, chunk=len(dump))
     assert rows != read(PostgresInventory(""), dump=dump.replace(b"789\n3", b"788\n3"), chunk=len(dump))
 
 

@@ -65,7 +65,8 @@ class PostgresDialect:
     def shown(self, table: TableName) -> str:
         """Return SCHEMA.TABLE, with quotes if a dot within a name would make that ambiguous."""
         has_dot = any("." in part for part in table)
-        return printable(_quoted(table) if has_dot else ".".join(table))
+        name = _quoted(table) if has_dot else ".".join(table)
+        return name if name.isascii() else printable(name)  # which is slow for thousands of tables
 
     def find_table(self, typed: str, tables: Collection[TableName]) -> TableName | None:
         """Return the table that the user means by TABLE or SCHEMA.TABLE, or None if there is none.

@@ -44,8 +44,6 @@ def set_encoding(text: str) -> str:
 
 def printable[T](value: T) -> T:
     """Return text or JSON data with invalid UTF-8 replaced by U+FFFD, for messages and manifests."""
-    if isinstance(value, str) and value.isascii():
-        return value
     document = encoded(json.dumps(value, ensure_ascii=False))
     replaced: T = json.loads(document.decode("utf-8", "replace"))
     return replaced
