@@ -10,10 +10,9 @@ import hashlib
 import os
 from contextlib import closing
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING
-
-from pydantic import TypeAdapter
 
 from hasteward import __version__
 from hasteward.adapters.files import try_write
@@ -23,7 +22,10 @@ from hasteward.domain.snapshots.listing import Snapshot
 from hasteward_restic.known_repositories import location_key
 
 if TYPE_CHECKING:
+    from pydantic import TypeAdapter
+
     from hasteward.app.execution import Execution
+    from hasteward.ports.repository import Repository
     from hasteward.ports.request import RepositoryRequest
 
 
@@ -35,7 +37,12 @@ class Listing:
     snapshots: list[Snapshot]
 
 
-_LISTING = TypeAdapter(Listing)
+@cache
+def _codec() -> TypeAdapter[Listing]:
+    """Return the cache's codec. pydantic is imported late, so that restic can start before."""
+    from pydantic import TypeAdapter
+
+    return TypeAdapter(Listing)
 
 
 def listing(run: Execution, request: RepositoryRequest) -> Listing:
@@ -44,19 +51,30 @@ def listing(run: Execution, request: RepositoryRequest) -> Listing:
     The cache is never used in place of a repository that cannot be reached.
     """
     fingerprint = _fingerprint(request.location)
-    cache_file = _cache_file(request.location) if fingerprint else None
-    if cache_file and (cached := _load(cache_file, fingerprint)):
+    if cached := _load(request.location, fingerprint):
         return cached
     password = run.secret(request.password, request.access)
     # `run.repository` would keep the repository open until the run ends.
     with closing(run.world.repository(request, password)) as repository:
         repository.prefetch("snapshots")
         current = Listing(repository.open().id, repository.snapshots())
-    if cache_file:
+    if fingerprint and (cache_file := _cache_file(request.location)):
         try_write(
-            cache_file, f"{fingerprint}\n".encode() + _LISTING.dump_json(current, exclude_defaults=True)
+            cache_file, f"{fingerprint}\n".encode() + _codec().dump_json(current, exclude_defaults=True)
         )
     return current
+
+
+def opened_listing(repository: Repository, location: str) -> list[Snapshot]:
+    """Open a repository and return its snapshots, from the cache if `listing` has left a current one.
+
+    So the commands behind a page of the console share one listing. Each still proves the password and the id.
+    """
+    cached = _load(location, _fingerprint(location))
+    if not cached:
+        repository.prefetch("snapshots")
+    info = repository.open()
+    return cached.snapshots if cached and cached.id == info.id else repository.snapshots()
 
 
 def _fingerprint(location: str) -> str:
@@ -85,11 +103,14 @@ def _cache_file(location: str) -> Path | None:
     return xdg_path(os.environ, "CACHE", f"hasteward/listings/{name}.json")
 
 
-def _load(file: Path, fingerprint: str) -> Listing | None:
+def _load(location: str, fingerprint: str) -> Listing | None:
     """Return the cached listing; None if it is missing or invalid, or its title is another fingerprint."""
+    file = _cache_file(location)
+    if not (file and fingerprint):
+        return None
     try:
         with file.open("rb") as cached:
             title = f"{fingerprint}\n".encode()
-            return _LISTING.validate_json(cached.read()) if cached.read(len(title)) == title else None
+            return _codec().validate_json(cached.read()) if cached.read(len(title)) == title else None
     except OSError, ValueError:
         return None

@@ -24,10 +24,13 @@ def test_an_unchanged_directory_is_not_opened_and_every_change_is_seen(
     tmp_path: Path,
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    def read(password: str = PASSWORD) -> Any:
-        words = ["get", "status", "--fleet", "--backups-path", str(location), "--output", "json"]
+    def answer(*command: str, password: str = PASSWORD) -> Any:
+        words = [*command, "--backups-path", str(location), "--output", "json"]
         main([*words, "--restic-password-command", f"echo {password}"])
-        return json.loads(capsys.readouterr().out)["data"]["fleet"]
+        return json.loads(capsys.readouterr().out)["data"]
+
+    def read(password: str = PASSWORD) -> Any:
+        return answer("get", "status", "--fleet", password=password)["fleet"]
 
     assert read()["repositories"][0]["state"] == "empty"
     with repository.save("shop/pg/dump", TAGS, datetime.now(UTC), stall_seconds=60) as stream:
@@ -40,7 +43,12 @@ def test_an_unchanged_directory_is_not_opened_and_every_change_is_seen(
 
     (cached,) = (tmp_path / "home" / ".cache" / "hasteward" / "listings").iterdir()
     assert cached.stat().st_mode & 0o777 == 0o600
+    # Other commands take the listing from there too, but only after the password has opened the repository.
+    cached.write_text(cached.read_text().replace("shop/pg/dump", "shop/pg/cached"))
+    assert [backup["path"] for backup in answer("get", "backups")["backups"]] == ["shop/pg/cached"]
+    assert answer("get", "backups", password="wrong") is None
     cached.write_text("{")
+    assert [backup["path"] for backup in answer("get", "backups")["backups"]] == ["shop/pg/dump"]
     assert read() == first
 
     shutil.rmtree(location)

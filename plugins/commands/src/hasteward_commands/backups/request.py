@@ -14,6 +14,7 @@ from hasteward.domain.snapshots.listing import SnapshotFilter, SnapshotType, ent
 from hasteward.ports.request import RepositoryRequest
 from hasteward_commands.backups.saved_logs import LogPeriodData, log_periods
 from hasteward_commands.gap_output import GapData, gaps_data
+from hasteward_monitoring.listing_cache import opened_listing
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -95,10 +96,9 @@ class BackupsRequest:
     def perform(self, run: Execution) -> BackupsData:
         """List the matching snapshots, including snapshots that other tools have made."""
         repository = run.repository(self.repository)
-        repository.prefetch("snapshots")
+        snapshots = opened_listing(repository, self.repository.location)
         wanted = SnapshotFilter(self._engine(run), self.namespace, self.cluster, self.type)
         info = repository.open()
-        snapshots = repository.snapshots()
         damage = known_damage(snapshots)
         matching = [entry for entry in entries(snapshots, run.clock.now()) if wanted.matches(entry.snapshot)]
         rows = tuple(

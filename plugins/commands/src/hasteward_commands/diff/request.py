@@ -17,6 +17,7 @@ from hasteward.pipelines.snapshots.catalog import require_one_cluster
 from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.ports.request import RepositoryRequest
 from hasteward_commands.diff.rules import Change, catalog_numbers, changes, display_path, section_sizes
+from hasteward_monitoring.listing_cache import opened_listing
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -81,9 +82,8 @@ class DiffRequest:
     def perform(self, run: Execution) -> DiffData:
         """Compare the two backups. Only their manifests and file lists are read."""
         repository = run.repository(self.repository)
-        repository.prefetch("snapshots")
-        repository.open()
-        pair = self._choose_pair(entries(repository.snapshots(), run.clock.now()))
+        snapshots = opened_listing(repository, self.repository.location)
+        pair = self._choose_pair(entries(snapshots, run.clock.now()))
         older, newer = sorted(pair, key=lambda entry: entry.position)
         before = manifest_of(repository, older)
         after = manifest_of(repository, newer)
