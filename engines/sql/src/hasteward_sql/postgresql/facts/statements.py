@@ -37,7 +37,7 @@ _END = b"\n" + END_OF_ROWS
 _COMMENT_STARTS = (b"--", b"\\", b"\n")
 _COPY = re.compile(rb"COPY (%s) \((.*)\) FROM stdin;\n" % QUALIFIED, re.DOTALL)
 _LINE = re.compile(rb".*\n")
-_COMMENT_LINES = re.compile(rb"(?:(?:--|\\).*\n|\n)++")
+_LINE_AND_BLANKS = re.compile(rb".*\n(?:(?:--)?\n)*+")
 #: most statements have no quotes, and so need not be read line by line
 _PLAIN_STATEMENT = re.compile(rb"""[^'"$;]*;\n""")
 
@@ -56,9 +56,9 @@ class Splitter:
     """Splits a dump that arrives in chunks. `pending` counts the bytes of an unfinished line or statement."""
 
     def __init__(self, *, joins_comments: bool = False) -> None:
-        """With `joins_comments`, one piece may have several comments. Most lines of a schema are comments."""
+        """With `joins_comments`, empty comments may be part of the comment before them, which saves time."""
         self.pending = 0
-        self._comment = _COMMENT_LINES if joins_comments else _LINE
+        self._comment = _LINE_AND_BLANKS if joins_comments else _LINE
         self._line: list[bytes] = []
         self._statement: list[bytes] = []
         self._quote = b""
@@ -152,9 +152,9 @@ class Splitter:
         return len(data)
 
 
-def parts(chunks: Chunks) -> Iterator[tuple[Part, bytes]]:
+def parts(chunks: Chunks, *, joins_comments: bool = False) -> Iterator[tuple[Part, bytes]]:
     """Yield the comments, statements and rows of a dump in order. Joined, they equal the input."""
-    splitter = Splitter()
+    splitter = Splitter(joins_comments=joins_comments)
     for chunk in chunks:
         yield from splitter.feed(chunk)
     yield from splitter.end()

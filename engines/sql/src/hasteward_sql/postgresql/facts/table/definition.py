@@ -306,7 +306,7 @@ def with_tables(dump: Chunks) -> Iterator[tuple[Part, bytes, Key]]:
     key: Key = ()
     heading: Key = ()
     via_root = False
-    for part, text in parts(dump):
+    for part, text in parts(dump, joins_comments=True):
         if part is Part.COMMENT:
             if match := _HEADING.match(text):
                 name, schema = match.groups()
@@ -339,8 +339,8 @@ def _scan_dump(dump: Chunks, codec: str) -> tuple[dict[Key, Definition], bytes, 
             definitions[key].size += len(text)
         elif key in definitions:
             definitions[key].rows = -1  # A COPY begins. Its end marker will be counted as a line.
-        elif key:
-            continue  # a table of an extension
+        elif key or part is Part.COMMENT:
+            continue  # a table of an extension, or no statement
         elif definition := parse_definition(text):
             definitions[definition.name] = definition
         elif (attach := _ATTACH.match(text)) and (parent := definitions.get(unquoted(attach[1]))):
