@@ -13,6 +13,8 @@ from hasteward import DumpObject
 from hasteward_sql.inventory import LineInventory
 from hasteward_sql.long_values import LONG, MARK, SURELY_SHORT
 from hasteward_sql.mysql.dump.inventory import DumpInventory as MysqlInventory
+from hasteward_sql.mysql.facts import negative_zeros
+from hasteward_sql.mysql.facts.scanner import scan
 from hasteward_sql.mysql.restore.rows.reader import TableReader
 from hasteward_sql.postgresql.facts.inventory import DumpInventory as PostgresInventory
 from hasteward_sql.postgresql.restore.rows.reader import RowReader
@@ -127,6 +129,20 @@ def test_a_mysql_inventory_holds_no_long_row_and_sees_each_of_its_bytes(chunk: i
     assert rows.rows == 3
     assert rows == rows_in(MysqlInventory(""), "tables", in_one_line, len(dump))
     assert rows != rows_in(MysqlInventory(""), "tables", dump.replace(b"789')", b"788')"), len(dump))
+
+
+@pytest.mark.parametrize("most_held", range(1, 9))
+def test_negative_zeros_are_spelled_out_in_a_statement_that_is_not_held_whole(
+    most_held: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(negative_zeros, "_MOST_HELD", most_held)
+    values = rb"%b,'a,-0,\',-0)\\',%b,-0.5,'(-0,',%b"
+    dump = mysql_dump(values % ((b"-0",) * 3), kind=b"double")
+
+    units = list(negative_zeros.NegativeZeros().spelled_out(scan(bytes([byte]) for byte in dump)))
+
+    assert b"".join(unit.data for unit in units) == mysql_dump(values % ((b"-0e0",) * 3), kind=b"double")
+    assert max(len(unit.data) for unit in units[2:]) < 20
 
 
 #: Around the lengths at which a value is read in pieces, and at which it gets a stand-in.
