@@ -104,3 +104,18 @@ def test_status_lists_once_for_all_clusters_and_reads_one_manifest_of_each_selec
     calls = calls_of(cli, "get", "status")
 
     assert (calls["snapshots"], calls["read_small"]) == (1, len(names))
+
+
+@pytest.mark.no_cover
+def test_later_clusters_cost_status_no_more_than_earlier_ones(
+    cli: Cli, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def steps_with(clusters: int) -> int:
+        tables = (f'[clusters.box{number}]\nengine = "toy"\nnamespace = "db"\n' for number in range(clusters))
+        (tmp_path / "config.toml").write_text(f'backups_path = "{STORE[1]}"\n{"".join(tables)}')
+        return steps_of(lambda: cli("get", "status"))
+
+    monkeypatch.setenv("HASTEWARD_CONFIG", str(tmp_path / "config.toml"))
+    _imports, first, second, third = map(steps_with, (1, 1, 9, 17))
+
+    assert third - second < 1.1 * (second - first)

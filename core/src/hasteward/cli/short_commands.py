@@ -6,7 +6,7 @@ The short command must select the same cluster, repository and databases. In dou
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
 from hasteward.cli.catalog import installed
@@ -80,15 +80,14 @@ def naming_repository(settings: Settings, suggestion: Suggestion) -> Suggestion:
     return line.suggestion
 
 
-def naming_listed_table(inputs: Inputs, suggestion: Suggestion) -> Suggestion:
+def naming_listed_table(inputs: Inputs, clusters: Sequence[Inputs], suggestion: Suggestion) -> Suggestion:
     """Return a command with ``-c TABLE``, for a run about many clusters, such as ``get status``.
 
-    Such a run knows a cluster only by engine, namespace and name. Exactly one table must have these.
+    Such a run knows a cluster only by engine, namespace and name. Exactly one of the configured `clusters`
+    must have these.
     """
-    if not tables(inputs.settings.file, "clusters"):
-        return suggestion
     try:
-        fitting = [found for found in _configured(inputs) if _has_names_of(found, suggestion)]
+        fitting = [found for found in clusters if _has_names_of(found, suggestion)]
     except HastewardError:
         return suggestion  # an invalid table may be the one that is meant
     if len(fitting) != 1 or not _reads_tables(suggestion):
@@ -137,15 +136,21 @@ def with_absolute_paths(settings: Settings, suggestion: Suggestion) -> Suggestio
     return line.suggestion
 
 
-def _configured(inputs: Inputs) -> list[Inputs]:
-    """Return the inputs of each cluster of the configuration file."""
+def configured_clusters(inputs: Inputs) -> list[Inputs]:
+    """Return the inputs of each cluster of the configuration file; none if any of them is invalid."""
     clusters = tables(inputs.settings.file, "clusters")
-    return [cluster_inputs(table, inputs.execution) for table in clusters.values()]
+    try:
+        return [cluster_inputs(table, inputs.execution) for table in clusters.values()]
+    except HastewardError:
+        return []
 
 
 def _has_names_of(configured: Inputs, suggestion: Suggestion) -> bool:
     """Return whether the command gives the table, or the engine, namespace and name, of a cluster."""
     settings = configured.settings
+    names = (_table_name(settings, "cluster"), settings.text("cluster"))
+    if not any(flag.value in names for flag in suggestion.flags.items):
+        return False  # That is quick to see, and true of all but one of many clusters.
     line = _CommandLine(suggestion, settings)
     if "engine" not in line and "namespace" not in line:
         return line.values("cluster") == [_table_name(settings, "cluster")]

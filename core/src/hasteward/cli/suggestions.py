@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from dataclasses import dataclass
+from functools import cached_property
 from typing import TYPE_CHECKING
 
 from hasteward.cli.flags import flags
@@ -11,6 +12,7 @@ from hasteward.cli.inherited_flags import inherited_flags
 from hasteward.cli.render.hints import completed_lines
 from hasteward.cli.render.plain_hints import read_command
 from hasteward.cli.short_commands import (
+    configured_clusters,
     naming_listed_table,
     naming_repository,
     naming_tables,
@@ -29,7 +31,7 @@ if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Suggester:
     """What a run knows. Called with a suggested command, it returns the one to show, wherever it is shown.
 
@@ -41,6 +43,10 @@ class Suggester:
     inputs: Inputs
     lists_clusters: bool = False
     is_job: bool = False
+
+    @cached_property
+    def _clusters(self) -> list[Inputs]:
+        return configured_clusters(self.inputs)
 
     def __call__(self, command: str, *, about_repository: bool = False) -> str:
         """Return the command with the flags that it needs, in its shortest form that works in any directory.
@@ -57,7 +63,7 @@ class Suggester:
         if about_repository:
             completed = without_cluster(self.settings, completed)
         if self.lists_clusters:
-            completed = naming_listed_table(self.inputs, completed)
+            completed = naming_listed_table(self.inputs, self._clusters, completed)
         else:
             completed = naming_tables(self.settings, completed)
         return with_absolute_paths(self.inputs.settings, completed)
