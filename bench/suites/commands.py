@@ -30,7 +30,6 @@ def reading(trial: Trial, server: Server, data: str) -> Iterator[Comparison]:
     ids = "$(restic list -q snapshots | head -2)"
     export = ("export", *WHERE, "--force", "-o", file)
     commands = {
-        "triage": (("triage", *server.where), "`psql`", f"{psql} -c 'TABLE pg_stat_replication'"),
         "doctor": (("doctor", *server.where), "`psql`, restic", f"{psql} -l && restic cat config"),
         "get kept": (("get", "kept", *server.where), "`psql`", f"{psql} -l"),
         "get backups": (("get", "backups"), "restic", "restic snapshots"),
