@@ -119,6 +119,23 @@ def test_a_data_directory_takes_the_place_of_a_lost_server_and_continues_its_log
         assert site.orders_at("latest") == "1,2"
 
 
+@pytest.mark.parametrize("segment_mib", [16, pytest.param(1, marks=long)])
+def test_a_backlog_is_saved_in_growing_pieces(tmp_path: Path, segment_mib: int) -> None:
+    programs = postgres_kit.debian()
+    assert programs
+    with wal_site(programs, tmp_path, f"--wal-segsize={segment_mib}") as site:
+        site.db.configure(wal_keep_size="256MB")
+        site.save()
+        site.commit("SELECT txid_current(); SELECT pg_switch_wal();" * (160 // segment_mib))
+        site.commit(BULK)
+        site.commit()
+        site.next_second()
+        assert site.save()["data"]["logs"]["pieces"] == 2
+        site.lose()
+        site.restore("--at", "latest", "--original-is-gone")
+        assert (site.orders(), site.db.psql("SELECT count(DISTINCT t) FROM bulk", "shop")) == ("1,2", "30000")
+
+
 def test_a_copy_of_a_moment_is_inert_and_says_what_it_lacks(site: WalSite) -> None:
     site.commit("CREATE UNLOGGED TABLE sessions AS SELECT 1 AS id")
     site.save()
