@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import json
 import subprocess
+import time
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
@@ -23,7 +24,9 @@ from hasteward_lab.lab import Lab
 from hasteward_operator.policies.kinds import GROUP, VERSION
 
 DEPLOY = Path(__file__).parents[2] / "deploy"
-PATIENCE_SECONDS = 3600
+PATIENCE_SECONDS = 900
+#: Asking more often would take the cores from what is measured.
+POLL_SECONDS = 0.2
 
 
 def triage(trial: Trial, server: Server, lab: Lab, question: str) -> Iterator[Comparison]:
@@ -49,7 +52,9 @@ def install_operator(lab: Lab) -> None:
     kubectl(
         "create", "-f", "-", stdin=json.dumps(policy | {"spec": {"repositories": ["local-backups"]} | never})
     )
-    lab.annotate(**{f"{GROUP}/policy": "default"})
+    kubectl(
+        "annotate", "clusters.postgresql.cnpg.io", lab.cluster, "-n", lab.namespace, f"{GROUP}/policy=default"
+    )
 
 
 def by_object(lab: Lab, kind: str, **spec: object) -> Taken:
@@ -59,10 +64,11 @@ def by_object(lab: Lab, kind: str, **spec: object) -> Taken:
 
     def reached(*phases: str) -> dict[str, Any]:
         ends = {*phases, "Succeeded", "Failed"}
-        lab.wait(
-            lambda: lab.client.call("GET", path).get("status", {}).get("phase") in ends, PATIENCE_SECONDS
-        )
-        return dict(lab.client.call("GET", path))
+        deadline = time.monotonic() + PATIENCE_SECONDS
+        while (found := lab.client.call("GET", path)).get("status", {}).get("phase") not in ends:
+            assert time.monotonic() < deadline, found
+            time.sleep(POLL_SECONDS)
+        return dict(found)
 
     with metered() as usage:
         created = lab.client.call("POST", collection, body | {"spec": {"cluster": lab.cluster, **spec}})
