@@ -330,7 +330,7 @@ class BackupComparison:
             if pin.left_by is not None and (left := self._earlier.of_run(pin.run)):
                 text = (
                     f"the server may lack commits of snapshot {describe_snapshot(left.snapshot)}, as when"
-                    " older files were put back or the log was reset;"
+                    " older files were put back, the log was reset or the server was replaced;"
                     " that backup is kept, and restores name it"
                 )
                 self.emit(Warned("backup.break", text))

@@ -17,6 +17,7 @@ from typing import Any
 import pytest
 
 from hasteward.domain.errors import Refused, RunFailed
+from hasteward.domain.events import Warned
 from hasteward_commands.kept import pipeline as kept
 from hasteward_kit.domain.kept_data import Unwanted
 
@@ -200,6 +201,20 @@ def test_a_file_that_is_made_during_the_swap_is_kept(
     (folder,) = keeper.restore().outcome.kept
 
     assert (texts(site), Path(folder, ".hasteward-since/one").read_text()) == (SAVED, "again")
+
+
+def test_an_interrupted_swap_says_that_it_may_be_half_done(keeper: Any, site: Path, tmp_path: Path) -> None:
+    once = tmp_path / "interrupted"
+    interrupt = f"mkdir {once} 2>/dev/null && kill -INT {os.getpid()} && exec sleep 60"
+    keeper.via = with_tool(tmp_path, "mv", f"case $1 in -n) {interrupt} ;; esac")
+
+    with pytest.raises(KeyboardInterrupt):
+        keeper.restore()
+
+    (warning,) = (event.text for event in keeper.reporter.events if isinstance(event, Warned))
+    assert warning.startswith(f"{site} may be half swapped; run the same command again")
+    keeper.restore()
+    assert texts(site) == SAVED
 
 
 def test_a_new_directory_that_somebody_fills_meanwhile_is_not_replaced(keeper: Any, site: Path) -> None:

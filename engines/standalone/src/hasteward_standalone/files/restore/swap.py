@@ -279,6 +279,7 @@ for left in .hasteward-old-*; do
 done
 exit 0
 """
+_RESUME = "run the same command again: it finishes or reverts the interrupted swap"
 _SCOPE = """cd -- "$1" || exit
 [ -f .hasteward-paths ] || exit 0
 if [ -f .hasteward-scope ]; then cat .hasteward-scope; else echo '[[], [], ""]'; fi && cat .hasteward-paths"""
@@ -322,9 +323,13 @@ def swap_all(
     def run(swap: Swap) -> Captured:
         """Run the script for one swap, and report each line that it prints as a warning."""
         path = swap.part.path
-        answer = _run_script(
-            context, where, _SWAP, path, swap.source, swap.old, swap.mark, swap.part.stay, swap.record
-        )
+        try:
+            answer = _run_script(
+                context, where, _SWAP, path, swap.source, swap.old, swap.mark, swap.part.stay, swap.record
+            )
+        except BaseException:  # Neither a signal nor a lost connection says by itself how far the swap got.
+            context.reporter.emit(Warned("restore.left", f"{path} may be half swapped; {_RESUME}"))
+            raise
         for line in answer.stdout.decode("utf-8", "replace").splitlines():
             context.reporter.emit(Warned("restore.left", f"{path}: {line}"))
         return answer
@@ -411,7 +416,7 @@ def _require_success(answer: Captured, doing: str) -> None:
     if answer.exit_status != 0:
         raise RunFailed(
             f"{doing} stopped (status {answer.exit_status}): {answer.stderr.strip()}",
-            hint="run the same command again: it finishes or reverts the interrupted swap",
+            hint=_RESUME,
             code="restore.files",
         )
 
