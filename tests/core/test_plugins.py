@@ -308,7 +308,10 @@ def test_capability_modules_in_the_conventional_place_are_preloaded(
         for capability in Capability:
             engine.load(capability)
 
-    assert {name for name in sys.modules if "ahead" in name} == {"steward_ahead", "steward_ahead.dump"}
+    assert {name for name in sys.modules if "steward_ahead" in name} == {
+        "steward_ahead",
+        "steward_ahead.dump",
+    }
 
 
 def test_a_plugin_that_is_no_engine_contributes_commands_only() -> None:

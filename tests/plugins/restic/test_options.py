@@ -41,7 +41,10 @@ def test_only_small_files_of_an_object_store_get_more_connections(
     tmp_path: Path, location: str, options: tuple[str, ...], small: list[str], large: list[str]
 ) -> None:
     recorder = tmp_path / "restic"
-    recorder.write_text(f'#!/bin/sh\necho "$@" >{tmp_path}/told\nexit 1\n')
+    # A writer also lists the locks, in the background.
+    recorder.write_text(
+        f'#!/bin/sh\ncase $* in *"list locks"*) ;; *) echo "$@" >{tmp_path}/told; esac\nexit 1\n'
+    )
     recorder.chmod(0o755)
     program, password = ResticProgram(str(recorder), "0.19.1"), Password(lambda: "geheim")
     repository = ResticRepository(location, password, program, credentials={}, options=ResticOptions(options))

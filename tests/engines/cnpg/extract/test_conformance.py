@@ -60,7 +60,7 @@ ANSWERS = (
 ALONE = {
     POSITION_SQL: {"number": 170004, "text": "17.4", "lsn": "0/7000000", "prepared": 0},
     catalog.GLOBALS_SQL: GLOBALS | {"databases": [DATABASE]},
-    catalog.PARAMETERS_SQL: [],
+    catalog.PARAMETERS_SQL: [[], None],  # with the room for shared sessions, which one database does not need
 }
 
 
@@ -95,7 +95,7 @@ class ScratchServer:
             dump = self.held[pod].replace(b"\0", b"") + b"\n-- PostgreSQL database dump complete\n--\n"
             return Result(dump + b"\0" + json.dumps([*ANSWERS, True])[1:-1].encode())
         for sql, answer in ALONE.items():
-            if sql.strip() in words:
+            if any(sql.strip() in word for word in words):
                 return Result(json.dumps(answer).encode())
         if b"pg_locks" in stdin:  # after a stall; no lock is held
             return Result(json.dumps({"standbys": None, "locks": []}).encode())

@@ -33,8 +33,10 @@ BACKUP = Manifest(**_TEXTS, size=0, sections=(), catalog={"exact_floats": True})
 class PlainDialect(MysqlDialect):
     """Writes values as these tests do, so that it needs no dump for their types."""
 
-    def literals(self, _table: object, _columns: object, values: Sequence[bytes]) -> bytes:
-        return b" ".join(values)
+    def literals(
+        self, _table: object, _columns: object, values: Sequence[bytes], _read: object
+    ) -> list[bytes]:
+        return [b" ".join(values)]
 
 
 @dataclass
