@@ -86,10 +86,9 @@ def test_many_files_cost_as_many_logins_and_starts_of_restic_as_a_few(mysql: boo
 
         few_starts, few_logins = cost_of_saving(range(2, 5))
         many_starts, many_logins = cost_of_saving(range(5, 41))
-
-    assert many_starts == few_starts
-    # Two runs can differ by a question, but not by one for each file.
-    assert many_logins <= few_logins + 2
+        assert many_starts == few_starts
+        # Two runs can differ by a question, but not by one for each file.
+        assert many_logins <= few_logins + 2
         site.replace_server()
         site.said("restore", "--at", "latest", "--yes")
         assert site.numbers() == ",".join(map(str, range(1, 41)))
