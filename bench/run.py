@@ -20,8 +20,6 @@ from trial import Size, Trial
 SUITES = sorted(file.stem for file in (Path(__file__).parent / "suites").glob("*.py"))
 #: the programs of other tools that `make setup` does not install, and their Debian packages
 PEERS = {"mydumper": "mydumper", "pt-table-sync": "percona-toolkit"}
-#: Fewer runs are good enough for tuning, but not for the page.
-PAGE_ROUNDS = 3
 
 
 def parsed() -> argparse.Namespace:
@@ -29,15 +27,14 @@ def parsed() -> argparse.Namespace:
     parser.add_argument("--suite", action="append", choices=SUITES, help="only this one; may be repeated")
     parser.add_argument("--size", action="append", type=Size, choices=Size, help="large is ten times usual")
     parser.add_argument("--seed", type=int, default=1, help="draws other shapes of data (%(default)s)")
-    parser.add_argument("--rounds", type=int, default=PAGE_ROUNDS, help="runs of each tool (%(default)s)")
+    parser.add_argument("--rounds", type=int, default=3, help="runs of each tool (%(default)s)")
     parser.add_argument("--busy", action="store_true", help="do not wait until the machine is quiet")
     parser.add_argument("--write", action="store_true", help=f"put the usual size into {page.PAGE.name}")
     options = parser.parse_args()
     options.suite = options.suite or SUITES
     options.size = options.size or ([Size.USUAL] if options.write else list(Size))
-    is_for_page = options.size == [Size.USUAL] and options.rounds >= PAGE_ROUNDS and not options.busy
-    if options.write and not is_for_page:
-        parser.error(f"--write needs the usual size, a quiet machine and at least {PAGE_ROUNDS} rounds")
+    if options.write and (options.size != [Size.USUAL] or options.busy):
+        parser.error("--write needs the usual size and a quiet machine")
     if missing := [package for program, package in PEERS.items() if not shutil.which(program)]:
         parser.error(f"other tools are missing: apt-get install {' '.join(missing)}")
     return options
@@ -52,7 +49,8 @@ def main() -> None:
             for compared in importlib.import_module(f"suites.{suite}").comparisons(trial):
                 rows.append(page.row(suite, compared))
                 print(page.line(rows[-1]), file=sys.stderr)
-    origin = f"{datetime.now(UTC).date()}, seed {options.seed}, {machine.description()}."
+    flags = f"--rounds {options.rounds} --seed {options.seed}"
+    origin = f"`{flags}`: {datetime.now(UTC).date()}, {machine.description()}."
     page.show([*page.table(page.HEADS, page.worst_first(rows)), "", origin])
     if options.write:
         page.write(rows, options.suite, origin)

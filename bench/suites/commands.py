@@ -93,7 +93,7 @@ def replacing(trial: Trial, server: Server, data: str) -> Iterator[Comparison]:
         ours(server, "restore", *server.where, *ONE_TABLE, "--as=back", "--yes"),
         "`sed`",
         by_hand(server, f"{create_table} && {ORDERS_DUMP} | sed '1s/{ORDERS}/back/' | {psql} -d shop0"),
-        lambda: server.ask("DROP TABLE IF EXISTS back"),
+        lambda: server.ask("SET client_min_messages = warning; DROP TABLE IF EXISTS back"),
     )
     restore = ours(server, *server.restore_arguments())
     restore()

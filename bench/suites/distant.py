@@ -11,7 +11,7 @@ from trial import Comparison, Trial
 
 
 def comparisons(trial: Trial) -> Iterator[Comparison]:
-    count = trial.amount(small=1, usual=10)
+    count = trial.amount(small=2, usual=10)
     for place, how in (("ssh", "through ssh"), ("network", "by `--db-host`")):
         with started(place) as server:
             server.fill(application(trial.random(), POSTGRESQL, 0.5), count)
