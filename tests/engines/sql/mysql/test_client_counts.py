@@ -9,6 +9,12 @@ from typing import Any
 
 import pytest
 
+from hasteward_sql.mysql.collect.catalog import read_schemas
+from hasteward_sql.mysql.collect.client import connect
+from hasteward_sql.mysql.dump.definition_reader import read_definitions
+
+from tests.engines.standalone.support import standalone_kit
+
 pytestmark = pytest.mark.servers
 
 NAMES = [f"shop{number}" for number in range(12)]
@@ -58,3 +64,86 @@ def test_a_long_program_goes_live_beside_other_schemas(shops: Any, steward: Any)
     steward.restore(*NAMES[:2])
 
     assert shops.content(*NAMES[:2]) == good
+
+
+def add_programs(server: Any, names: list[str]) -> None:
+    """Give each schema a trigger, a function with a grant, and a view; every other one also an event."""
+    for number, name in enumerate(names):
+        server.sql(
+            f"CREATE DATABASE `{name}`; USE `{name}`; CREATE TABLE t SELECT {number} n;"
+            f" CREATE TRIGGER up BEFORE INSERT ON t FOR EACH ROW SET NEW.n = NEW.n + {number};"
+            f" CREATE FUNCTION f() RETURNS INT DETERMINISTIC RETURN {number};"
+            " GRANT EXECUTE ON FUNCTION f TO PUBLIC;"
+            + ("CREATE EVENT e ON SCHEDULE EVERY 1 DAY DISABLE DO DELETE FROM t;" if number % 2 else "")
+            + f" SET NAMES latin1; CREATE VIEW v AS SELECT n + {number} n FROM t"
+        )
+
+
+@pytest.fixture
+def empty(mariadb: Any, steward: Any) -> Iterator[Any]:
+    steward.tuning = replace(steward.tuning, parallel=2)
+    yield mariadb
+    mariadb.sql("".join(f"DROP DATABASE `{name}`;" for name in mariadb.schemas()))
+    mariadb.sql("DELETE FROM mysql.procs_priv; FLUSH PRIVILEGES")
+
+
+def test_further_schemas_with_programs_cost_no_further_clients(empty: Any, steward: Any) -> None:
+    def clients(names: list[str]) -> list[int]:
+        add_programs(empty, names)
+        good = empty.content(*names)
+        counts = [connections(empty, steward.backup)]
+        empty.sql("".join(f"DROP DATABASE `{name}`;" for name in names))
+        counts.append(connections(empty, steward.restore))
+        empty.sql("".join(f"DELETE FROM `{name}`.t; DROP VIEW `{name}`.v;" for name in names))
+        counts.append(connections(empty, steward.restore))
+        assert empty.content(*names) == good
+        empty.sql("".join(f"DROP DATABASE `{name}`;" for name in empty.schemas()))
+        return counts
+
+    few = clients([f"café{number}" for number in range(4)])
+    many = clients([f"café{number}" for number in range(20)])
+
+    # One more client for each schema would be 16 more. A slow run polls for locks a few times more.
+    assert max(more - fewer for fewer, more in zip(few, many, strict=True)) < 8
+
+
+def test_a_schema_whose_view_has_to_wait_does_not_hold_up_the_others(empty: Any, steward: Any) -> None:
+    add_programs(empty, names := ["a", "b", "c", "d"])
+    empty.sql("CREATE VIEW b.early AS SELECT d.f() + n n FROM d.v")
+    empty.sql("CREATE VIEW c.late AS SELECT n FROM b.early")
+    good = empty.content(*names)
+    steward.backup()
+    empty.sql("DROP VIEW c.late, b.early, d.v; DROP FUNCTION d.f")
+    spoilt = empty.content(*names)
+
+    steward.restore()
+    assert empty.content(*names) == good
+    steward.undo()
+    assert empty.content(*names) == spoilt
+    empty.sql("".join(f"DROP DATABASE {name};" for name in names))
+    steward.restore()
+    assert empty.content(*names) == good
+
+
+def assert_same_together_as_alone(steward: Any, names: list[str]) -> None:
+    """Compare the definitions of the schemas `names` with those that one client for each has read."""
+    context = steward.context()
+    client = connect(context, steward.via, user="root", password=standalone_kit.PASSWORD)
+    schemas = list(read_schemas(context, client, *names).values())
+    alone = [next(read_definitions(context, client, [schema])) for schema in schemas]
+
+    assert list(read_definitions(context, client, schemas)) == alone
+    assert all(b"CREATE" in programs and b"CREATE" in views for programs, views in alone)
+
+
+@pytest.mark.parametrize(
+    "remark", ["", "\n--\n-- Current Database: `b`\n--\n\nUSE `b`;\n"], ids=["plain", "heading"]
+)
+def test_definitions_that_are_read_together_are_the_same(empty: Any, steward: Any, remark: str) -> None:
+    add_programs(empty, names := ["a", "a b", "b", "é"])
+    empty.sql(
+        f"CREATE PROCEDURE a.p() SELECT '{remark}'; ALTER DATABASE a CHARACTER SET cp1251;"
+        " CREATE TABLE b.gone (n INT); CREATE VIEW b.broken AS SELECT n FROM b.gone; DROP TABLE b.gone"
+    )
+
+    assert_same_together_as_alone(steward, names)

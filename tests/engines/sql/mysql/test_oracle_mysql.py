@@ -20,6 +20,7 @@ from hasteward_sql.mysql.collect.client import connect
 from tests.engines.sql.mysql.restore.test_parallel_load import pieces
 from tests.engines.sql.mysql.support.death_kit import GOOD, LAST_CALLS, die_everywhere
 from tests.engines.sql.mysql.support.mysql_kit import PROGRAMS, MySQL, needs_mysql
+from tests.engines.sql.mysql.test_client_counts import assert_same_together_as_alone
 from tests.engines.sql.mysql.test_ordinary_schemas import cut_everywhere
 from tests.engines.standalone.support import standalone_kit
 
@@ -120,6 +121,23 @@ def test_everything_comes_back_on_mysql(mysql: MySQL, steward: Any) -> None:
     mysql.run("mysql", "--binary-mode", text=stored)
     assert mysql.content("shop") == before
     assert steward.verify(programs=str(PROGRAMS)).differences == ()
+
+
+def test_schemas_with_programs_share_their_clients(mysql: MySQL, steward: Any) -> None:
+    names = ["one", "two"]
+    for name in names:
+        mysql.sql(
+            f"CREATE DATABASE {name}; USE {name}; CREATE TABLE t (n INT); CREATE VIEW v AS TABLE t;"
+            f" CREATE TRIGGER g BEFORE INSERT ON t FOR EACH ROW SET @x = '{name}'; CREATE PROCEDURE p() DO 1"
+        )
+    assert_same_together_as_alone(steward, names)
+    before = mysql.content(*names)
+    steward.backup()
+    mysql.sql("DROP VIEW one.v; DROP TRIGGER two.g; DROP PROCEDURE two.p")
+
+    steward.restore()
+
+    assert mysql.content(*names) == before
 
 
 def test_the_time_of_the_last_change_is_not_taken_from_the_cache(mysql: MySQL, steward: Any) -> None:

@@ -27,6 +27,8 @@ OLD_PREFIX = "hasteward_old_"
 MARKER_TABLE = "hasteward_kept"
 #: a longer mark, such as the text of many stored programs, is not read together with those of other schemas
 _LONG_MARK_BYTES = 64 * 1024
+#: a longer list of names might not fit, twice, into the URL of an exec
+_NAME_LIST_BYTES = 1000
 #: the name of an incomplete schema's marker table while that schema is set aside
 INCOMPLETE = "hasteward_incomplete"
 #: the schema with the record of restores
@@ -232,11 +234,15 @@ def not_system_schema(column: str) -> str:
     return f"CAST({column} AS BINARY) NOT IN {SYSTEM}"
 
 
-def _in_schemas(column: str, only: Collection[str]) -> str:
-    """Return an SQL condition that `column` names one of `only`, or else any non-system schema."""
-    if not only:
+def in_schemas(column: str, only: Collection[str]) -> str:
+    """Return an SQL condition that `column` names one of `only`.
+
+    If there are none, or too many for a command, it holds for any non-system schema.
+    """
+    names = ", ".join(map(literal, only))
+    if not 0 < len(names) <= _NAME_LIST_BYTES:
         return not_system_schema(column)
-    return f"CAST({column} AS BINARY) IN ({', '.join(map(literal, only))})"
+    return f"CAST({column} AS BINARY) IN ({names})"
 
 
 def _programs_sql(only: Collection[str]) -> str:
@@ -245,7 +251,7 @@ def _programs_sql(only: Collection[str]) -> str:
         f"SELECT {as_hex(_PROGRAM)}, {as_hex('s')}, {as_hex('k')}, {as_hex('n')}, {as_hex('t')} FROM ("
         "SELECT 'triggers' AS k, TRIGGER_SCHEMA AS s, TRIGGER_NAME AS n, EVENT_OBJECT_TABLE AS t"
         " FROM information_schema.TRIGGERS"
-        f" WHERE {_in_schemas('EVENT_OBJECT_SCHEMA', only)}"
+        f" WHERE {in_schemas('EVENT_OBJECT_SCHEMA', only)}"
         " UNION ALL SELECT ROUTINE_TYPE, ROUTINE_SCHEMA, ROUTINE_NAME, NULL FROM information_schema.ROUTINES"
         " UNION ALL SELECT 'events', EVENT_SCHEMA, EVENT_NAME, NULL FROM information_schema.EVENTS"
         ") AS programs ORDER BY k, s, n"
@@ -269,7 +275,7 @@ def read_schemas(context: EngineContext, server: Server, *only: str) -> dict[str
 
 def _catalog_sql(server: Server, only: Collection[str]) -> str:
     """Return the queries for schemas, tables and programs. `only` limits the tables and triggers."""
-    tables = f"{_TABLES} WHERE {_in_schemas('TABLE_SCHEMA', only)} ORDER BY TABLE_SCHEMA, TABLE_NAME"
+    tables = f"{_TABLES} WHERE {in_schemas('TABLE_SCHEMA', only)} ORDER BY TABLE_SCHEMA, TABLE_NAME"
     return f"{_schemas_sql(server)}; {tables}; {_programs_sql(only)}"
 
 

@@ -9,7 +9,8 @@ view that refers to missing objects is written as a comment: no server would cre
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from hasteward import EngineContext, RunFailed
@@ -117,19 +118,45 @@ class StrayViews:
             self.found[view.name] = view.sql()
 
 
-def read_views(context: EngineContext, server: Server, schema: Schema) -> list[View]:
-    """Return every view of `schema` in dependency order. Views that cannot be created again are `invalid`."""
-    name_by_query = {f"SHOW CREATE VIEW {qualified(schema.name, view)}": view for view in schema.views}
-    views = []
-    for batch in batches(name_by_query):
-        views += _show_views(context, server, schema, {query: name_by_query[query] for query in batch})
-    views = [
-        _check_broken_view(context, server, schema, view)
-        if view.name in schema.broken and not view.invalid
-        else view
-        for view in views
-    ]
-    return in_order(schema.name, views)
+def read_views(context: EngineContext, server: Server, schemas: Sequence[Schema]) -> Iterator[list[View]]:
+    """Yield the views of each schema in dependency order. Those that cannot be created again are `invalid`.
+
+    An error is raised in the turn of the schema that it is about.
+    """
+    shown = _show_together(context, server, schemas) if len(schemas) > 1 else {}
+    for schema in schemas:
+        name_by_query = _show_queries(schema)
+        views = shown.pop(schema.name, [])
+        for batch in batches(() if views else name_by_query):
+            views += _show_views(context, server, schema, {query: name_by_query[query] for query in batch})
+        views = [
+            _check_broken_view(context, server, schema, view)
+            if view.name in schema.broken and not view.invalid
+            else view
+            for view in views
+        ]
+        yield in_order(schema.name, views)
+
+
+def _show_queries(schema: Schema) -> dict[str, str]:
+    """Return the names of a schema's views, by the query that shows each."""
+    return {f"SHOW CREATE VIEW {qualified(schema.name, view)}": view for view in schema.views}
+
+
+def _show_together(
+    context: EngineContext, server: Server, schemas: Sequence[Schema]
+) -> dict[str, list[View]]:
+    """Return the views of those `schemas` that can share a client, and whose client has not failed."""
+    by_sql = {"; ".join([use(schema.name), *_show_queries(schema)]): schema for schema in schemas}
+    shown = {}
+    for batch in batches(by_sql):
+        if len(batch) == 1:  # It may be too long for one command.
+            continue
+        with suppress(RunFailed):
+            views = (View(*row) for row in server.table(context, "; ".join(batch)))
+            for schema in (by_sql[sql] for sql in batch):
+                shown[schema.name] = [next(views) for _ in schema.views]
+    return shown
 
 
 def _show_views(

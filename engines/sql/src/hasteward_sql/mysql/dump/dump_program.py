@@ -123,13 +123,15 @@ def definitions_options(server: Server, schema: str, tables: Sequence[str]) -> l
     return [*_base_table_options(server), "--no-data", "--", schema, *tables]
 
 
-def programs_options(server: Server, schema: Schema) -> list[str]:
-    """Return the options that dump only the triggers, routines and events of a schema."""
+def programs_options(server: Server, schemas: Sequence[Schema]) -> list[str]:
+    """Return the options that dump only the triggers, routines and events of `schemas`."""
     # with --opt, MariaDB's program sets an SQL mode that MySQL no longer has
     only = ["--skip-opt", "--create-options", "--no-data", "--no-create-info", "--no-create-db"]
     # --events fails for a user who is denied EVENT, and who then sees none
-    kinds = ["--triggers", "--routines", *(["--events"] if schema.events else [])]
-    return [*_common_options(server), *only, *kinds, *_ignore_options([schema]), "--", schema.name]
+    kinds = ["--triggers", "--routines", *(["--events"] if any(schema.events for schema in schemas) else [])]
+    several = ["--databases"] if len(schemas) > 1 else []
+    names = [schema.name for schema in schemas]
+    return [*_common_options(server), *only, *kinds, *_ignore_options(schemas), *several, "--", *names]
 
 
 def check_program(context: EngineContext, server: Server) -> None:

@@ -7,12 +7,13 @@ loaded alone into any schema, and older releases of hasteward read it like their
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
 from hasteward import Unproven
 from hasteward_sql.mysql.collect.catalog import Schema
 from hasteward_sql.mysql.facts.preamble import allowing_invalid_dates
+from hasteward_sql.mysql.facts.quoting import encoded, identifier
 from hasteward_sql.mysql.facts.row_sizes import RowSizes
 from hasteward_sql.mysql.facts.scanner import (
     CreatedTable,
@@ -35,6 +36,8 @@ _SAVED_VARIABLE = re.compile(rb"(/\*M?!\d+) SET @OLD_(\w+)=@@")
 #: readers find the end of the last table by these
 _FIRST_IN_FOOTER = (b"TIME_ZONE", b"SQL_MODE")
 _FOOTER_START = re.compile(rb"/\*!\d+ SET (?:%b)=@OLD_" % b"|".join(_FIRST_IN_FOOTER))
+_SCHEMA_HEADING = b"\n--\n-- Current Database: "
+_FOOTER = b"/*!40103 SET TIME_ZONE=@OLD_TIME_ZONE */;\n"
 _ENGINE = re.compile(rb" ENGINE=(\w+)")
 #: columns of a system-versioned table that its definition need not show
 _IMPLICIT_COLUMNS = ("row_start", "row_end")
@@ -115,6 +118,25 @@ class SchemaSplitter:
         saved.sort(key=lambda setting: setting[1] not in _FIRST_IN_FOOTER)
         settings = b"".join(b"%b SET %b=@OLD_%b */;\n" % (version, name, name) for version, name in saved)
         return b"%b\n%b\n" % (settings, END_MARKER)
+
+
+def split_programs(dump: bytes, names: Sequence[str]) -> dict[str, bytes]:
+    """Turn one dump of the programs of the schemas `names` into the dump that each would have had alone.
+
+    Raise Unproven unless it has exactly their headings: a program's body may look like one.
+    """
+    body, footer_start, footer = dump.rpartition(_FOOTER)
+    header, *parts = body.split(_SCHEMA_HEADING)
+    if len(parts) != len(names):
+        raise Unproven("a dump of programs does not have one heading for each schema")
+    dumps = {}
+    for name, part in zip(names, parts, strict=True):
+        selection = encoded(f"{identifier(name)}\n--\n\nUSE {identifier(name)};\n")
+        if not part.startswith(selection):
+            raise Unproven(f"a dump of programs lacks the heading of {name}")
+        own_header = encoded(f"    Database: {name}").join(_FIRST_SCHEMA.split(header, maxsplit=1))
+        dumps[name] = own_header + part.removeprefix(selection) + footer_start + footer
+    return dumps
 
 
 @dataclass(slots=True)

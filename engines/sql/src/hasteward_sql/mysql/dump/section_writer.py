@@ -37,28 +37,24 @@ from hasteward_sql.mysql.collect.catalog import (
 )
 from hasteward_sql.mysql.collect.client import Flavour, Server
 from hasteward_sql.mysql.collect.remote_servers import read_servers
-from hasteward_sql.mysql.collect.views import read_views, views_sql
 from hasteward_sql.mysql.dump.binlog_position import POSITION_OPTION
+from hasteward_sql.mysql.dump.definition_reader import dump_to_memory, read_definitions
 from hasteward_sql.mysql.dump.dump_program import (
     definitions_options,
     dump_command,
-    programs_options,
     skips_rows,
     tables_options,
 )
 from hasteward_sql.mysql.dump.inventory import title
-from hasteward_sql.mysql.dump.schema_splitter import END_MARKER, DumpedTables, SchemaSplitter
+from hasteward_sql.mysql.dump.schema_splitter import DumpedTables, SchemaSplitter
 from hasteward_sql.mysql.dump.source import DumpSource, suits_dump_program
 from hasteward_sql.mysql.dump.table_reader import ReadOptions, TableReader
 from hasteward_sql.mysql.facts.negative_zeros import NegativeZeros
-from hasteward_sql.mysql.facts.quoting import account as account_sql
 from hasteward_sql.mysql.facts.quoting import identifier, quoted
 from hasteward_sql.mysql.facts.scanner import Scanner, Unit, scan
 
 #: hosts of accounts that need no name resolution
 _NO_HOST_NAME = re.compile(r"localhost|[\d.]+|.*[%_:/].*")
-NO_PROGRAMS = b"-- no programs\n"
-NO_VIEWS = b"-- no views\n"
 _HEADER = b"""--
 -- MySQL or MariaDB schemas and accounts, written by hasteward; replays with the server's own client
 --
@@ -67,7 +63,6 @@ SET NAMES utf8mb4;
 
 """
 ACCOUNTS_NOT_DUMPED = "accounts and their grants are not dumped: {} lacks SELECT on mysql.*"
-_MAX_BYTES_IN_MEMORY = 64 * 1024 * 1024
 
 
 @dataclass(frozen=True, slots=True)
@@ -161,8 +156,8 @@ class DumpStream:
         """Write all sections of the schemas `names`. If this raises, none of them is proven."""
         context, server = self.context, self.server
         uses_program = suits_dump_program(server, self.source, names)
-        for name in names:
-            self._prefetch(self.source.schemas[name], with_rowless=uses_program and not skips_rows(server))
+        schemas = [self.source.schemas[name] for name in names]
+        self._prefetch(schemas, with_rowless=uses_program and not skips_rows(server))
         scanner = Scanner()
         what = f"the dump of {some_of(names)}"
 
@@ -218,23 +213,24 @@ class DumpStream:
                 with_digest=False,
             )
 
-    def _prefetch(self, schema: Schema, *, with_rowless: bool) -> None:
-        """Read a schema's programs and views before the main dump starts, and keep them compressed.
+    def _prefetch(self, schemas: Sequence[Schema], *, with_rowless: bool) -> None:
+        """Read the programs and views of `schemas` before the main dump starts, and keep them compressed.
 
         `with_rowless` adds the tables without rows, for a dump program that cannot skip only their rows.
         Reading them later would keep the main dump waiting, and the server would abort it.
         """
-        self.current = schema.name
-        rowless = b""
-        empty_tables = self.source.empty.get(schema.name)
-        if empty_tables and with_rowless:
-            options = definitions_options(self.server, schema.name, empty_tables)
-            rowless = _dump_to_memory(
-                self.context, self.server, options, f"the tables without rows of {schema.name}"
-            )
-        accounts = [(account.user, account.host) for account in self.accounts] if schema.views else []
-        programs, views = read_definitions(self.context, self.server, schema, accounts=accounts)
-        self._prefetched[schema.name] = [zlib.compress(text, level=1) for text in (rowless, programs, views)]
+        accounts = [(account.user, account.host) for account in self.accounts]
+        definitions = read_definitions(self.context, self.server, schemas, accounts=accounts)
+        for schema in schemas:
+            self.current = schema.name
+            rowless = b""
+            empty_tables = self.source.empty.get(schema.name)
+            if empty_tables and with_rowless:
+                options = definitions_options(self.server, schema.name, empty_tables)
+                what = f"the tables without rows of {schema.name}"
+                rowless = dump_to_memory(self.context, self.server, options, what)
+            texts = (rowless, *next(definitions))
+            self._prefetched[schema.name] = [zlib.compress(text, level=1) for text in texts]
 
     def _distribute(self, units: Iterable[Unit]) -> None:
         """Write each piece of the dump to its schema's section; switch sections when a schema begins."""
@@ -292,49 +288,3 @@ def create_sql(schema: Schema) -> bytes:
     """Return the statements that create `schema` and select it for the statements that follow."""
     name = identifier(schema.name)
     return f"\nCREATE DATABASE IF NOT EXISTS {name} {schema_options_sql(schema)};\nUSE {name};\n\n".encode()
-
-
-def read_definitions(
-    context: EngineContext, server: Server, schema: Schema, *, accounts: Iterable[tuple[str, str | None]] = ()
-) -> tuple[bytes, bytes]:
-    """Return the SQL of a schema's stored programs and the SQL of its views. Warn of invalid views.
-
-    `accounts` are the existing users and hosts, and are read if not given. They are needed because the
-    definer of a view may have been dropped.
-    """
-    programs = read_programs(context, server, schema)
-    if not schema.views:
-        return programs, NO_VIEWS
-    views = read_views(context, server, schema)
-    invalid = [f"{view.name} ({view.invalid})" for view in views if view.invalid]
-    if invalid:
-        text = f"views of {schema.name} refer to missing objects: {', '.join(invalid)}"
-        context.reporter.emit(Warned("dump.broken_views", f"{text}; they are saved as they are"))
-    existing = accounts or read_account_names(context, server)
-    return programs, views_sql(views, {account_sql(user, host) for user, host in existing})
-
-
-def read_programs(context: EngineContext, server: Server, schema: Schema) -> bytes:
-    """Return the SQL that creates the triggers, routines and events of `schema`."""
-    if not (schema.triggers or schema.routines or schema.events):
-        return NO_PROGRAMS
-    return _dump_to_memory(
-        context, server, programs_options(server, schema), f"the programs of {schema.name}"
-    )
-
-
-def _dump_to_memory(context: EngineContext, server: Server, options: list[str], what: str) -> bytes:
-    """Run the dump program and return its output. Raise Unproven if that is too large or is cut off."""
-    output = bytearray()
-
-    def keep(data: bytes | memoryview) -> None:
-        if len(output) + len(data) > _MAX_BYTES_IN_MEMORY:
-            raise Unproven(f"{what} are more than {rounded_size(_MAX_BYTES_IN_MEMORY)}")
-        output.extend(data)
-
-    argv, feed = dump_command(server, options)
-    with server.naming_option_files():
-        download(context, server.place, argv, keep, what=what, algorithm=server.algorithm, feed=feed)
-    if END_MARKER not in output[-512:]:
-        raise Unproven(f"{what} do not end with {END_MARKER.decode()!r}", code="proof.end_marker")
-    return bytes(output)

@@ -51,7 +51,7 @@ from hasteward_sql.mysql.restore.preflight.barrier_plan import triggered_tables,
 from hasteward_sql.mysql.restore.preflight.key_check import marker_rows
 from hasteward_sql.mysql.restore.preflight.plan import RestoreTarget, prepare
 from hasteward_sql.mysql.restore.preflight.replica_filters import FILTERED
-from hasteward_sql.mysql.restore.programs.activation import activate
+from hasteward_sql.mysql.restore.programs.activation import Activation, activate
 from hasteward_sql.mysql.restore.programs.events import idle_scheduler
 from hasteward_sql.mysql.restore.server.admission import look_again
 from hasteward_sql.mysql.restore.server.blockers import is_blocked
@@ -371,9 +371,8 @@ class _Restore:
                 self._record_change()
             try:
                 publish(context, server, waiting, triggered)
-                for name in fresh:
-                    if not activate(context, server, name, definitions[name], journal=name, new=True):
-                        pending_views[name] = definitions[name]["views"]
+                activations = [Activation(name, definitions[name], journal=name) for name in fresh]
+                pending_views |= activate(context, server, activations, new=True)
             finally:
                 finish_swaps(context, server, self._replacing, pending_views)
             self._remove_barriers(triggered)

@@ -15,7 +15,7 @@ from hasteward_sql.mysql.collect.privilege_checks import (
     check_schema_privileges,
     needed_to_see,
 )
-from hasteward_sql.mysql.dump.section_writer import read_definitions
+from hasteward_sql.mysql.dump.definition_reader import read_definitions
 from hasteward_sql.mysql.facts.account_rights import Grant
 from hasteward_sql.mysql.facts.privileges import TABLE_PRIVILEGES
 from hasteward_sql.mysql.facts.program_rewrite import User, definers_in, kinds_in, statements
@@ -244,9 +244,7 @@ def check_swap(
     restricted_by_binlog = server.privileges.lacks(["SUPER"]) and _distrusts_creators(context, server)
     if server.sets_definers and not restricted_by_binlog and not _lacks_system_user(server):
         return notes
-    live: list[bytes] = []
-    for schema in replaced:
-        live += read_definitions(context, server, schema)
+    live = list(chain.from_iterable(read_definitions(context, server, replaced)))
     texts = [*incoming, *live]
     # a user who cannot name other definers creates the incoming programs as its own
     check_system_users(context, server, _definers(texts if server.sets_definers else live))

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Mapping
+from bisect import bisect_left
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
-from itertools import groupby
+from dataclasses import dataclass, replace
+from itertools import accumulate, groupby
 from operator import itemgetter
 
-from hasteward import EngineContext, Lack, LackKind, RunFailed, SkippedObject, Warned
+from hasteward import EngineContext, Lack, LackKind, RunFailed, SkippedObject, Warned, some_of
 from hasteward_sql.mysql.collect.catalog import Schema, read_schemas
 from hasteward_sql.mysql.collect.client import Flavour, Server
 from hasteward_sql.mysql.collect.lacks import report_lack, server_words
@@ -20,6 +22,7 @@ from hasteward_sql.mysql.collect.views import (
     view_statements_in,
     with_drop_view,
 )
+from hasteward_sql.mysql.dump.definition_reader import NO_PROGRAMS, NO_VIEWS
 from hasteward_sql.mysql.dump.definitions import (
     Title,
     made_by_others,
@@ -29,7 +32,7 @@ from hasteward_sql.mysql.dump.definitions import (
     triggers_on,
     without,
 )
-from hasteward_sql.mysql.dump.section_writer import NO_PROGRAMS, NO_VIEWS, schema_options_sql
+from hasteward_sql.mysql.dump.section_writer import schema_options_sql
 from hasteward_sql.mysql.facts.charsets import CODECS, in_own_charsets
 from hasteward_sql.mysql.facts.compatibility import strip_sandbox, unwrapped
 from hasteward_sql.mysql.facts.program_rewrite import Rewrite, definers_in
@@ -52,6 +55,7 @@ _MISSING_OBJECT = (
 )
 #: a server keeps a trigger whose column was dropped, and refuses to create it
 _NO_COLUMN = re.compile(r"ERROR 1054 \(\w+\) at line (\d+): (Unknown column .* in '(?:OLD|NEW)')")
+_LINE = re.compile(r"ERROR \d+ \(\w+\) at line (\d+)")
 #: the statement that creates each view, by schema and name
 _ViewStatements = dict[tuple[str, str], bytes]
 
@@ -140,7 +144,8 @@ def spare_changed_objects(
     parts = ("programs", "views")
     recorded = [marks.get(part, b"") for part in parts]
     recorded += [other.get(part, b"") for part in parts]
-    spared = made_by_others(live_definitions(context, server, live), recorded, altered=altered)
+    definitions = live_definitions(context, server, [live])[live.name]
+    spared = made_by_others(definitions, recorded, altered=altered)
     if spared:
         names = ", ".join(f"{kind} {name}" for kind, name in sorted(spared))
         text = f"made or changed in {live.name} since its swap began, and left as they are: {names}"
@@ -162,67 +167,147 @@ def _keeping_live_triggers(server: Server, programs: bytes, live: Schema) -> byt
     return replacing_triggers(loadable(server, programs)) if live.triggers else loadable(server, programs)
 
 
-def needs_activation(live: Schema, marks: Mapping[str, bytes], *, like: Schema | None) -> bool:
-    """Return whether `activate` has anything to create, drop or alter in the schema `live`."""
-    has_programs = marks.get("programs", NO_PROGRAMS) != NO_PROGRAMS
-    has_views = marks.get("views", NO_VIEWS) != NO_VIEWS
-    has_other_options = like is not None and bool(alter_like_sql(live, like))
-    return has_programs or has_views or has_other_options or bool(live.unmovable)
+@dataclass(frozen=True, slots=True)
+class Activation:
+    """The definitions in `marks` are to replace the stored programs and views of `schema`.
+
+    The `spared` objects are left alone. The schema gets the character set and comment of the schema `like`.
+    The marker table of `journal` records the restore.
+    """
+
+    schema: str
+    marks: Mapping[str, bytes]
+    journal: str
+    like: str = ""
+    spared: Collection[Title] = ()
+
+    @property
+    def has_definitions(self) -> bool:
+        """Whether there is anything to create."""
+        has_programs = self.marks.get("programs", NO_PROGRAMS) != NO_PROGRAMS
+        return has_programs or self.marks.get("views", NO_VIEWS) != NO_VIEWS
+
+    def is_needed(self, schemas: Mapping[str, Schema]) -> bool:
+        """Return whether there is anything to create, drop or alter, if the server has these `schemas`."""
+        live = schemas[self.schema]
+        has_other_options = self.like in schemas and bool(alter_like_sql(live, schemas[self.like]))
+        return self.has_definitions or has_other_options or bool(live.unmovable)
+
+
+@dataclass(frozen=True, slots=True)
+class _Script:
+    """The SQL for an `activation`, whose marks have only what this script creates."""
+
+    activation: Activation
+    clear: bytes
+    programs: bytes
+    views: bytes
+
+    @property
+    def before_views(self) -> bytes:
+        return self.clear + self.programs + b"\n"
 
 
 def activate(
-    context: EngineContext,
-    server: Server,
-    schema: str,
-    marks: Mapping[str, bytes],
-    *,
-    journal: str,
-    like: str = "",
-    spared: Collection[Title] = (),
-    new: bool = False,
-) -> bool:
-    """Replace the stored programs and views of `schema` with the definitions in `marks`. Safe to repeat.
+    context: EngineContext, server: Server, activations: Sequence[Activation], *, new: bool = False
+) -> dict[str, bytes]:
+    """Replace the stored programs and views of schemas, in one session if none fails. Safe to repeat.
 
-    The `spared` objects are left alone, as is every existing object of a `new` schema. The schema gets the
-    character set and comment of the schema `like`. The marker table of `journal` records the restore.
+    Every existing object of `new` schemas is left alone.
 
-    Return False if a view refers to something that does not exist yet, perhaps in a schema that is restored
-    later, or is rejected and may be skipped. The schema is then left without views, for `complete_views`.
+    Return, by schema, the views that are left for `complete_views`: one of them refers to something that does
+    not exist yet, perhaps in a schema that is restored later, or is rejected and may be skipped.
     """
-    programs = unwrapped(strip_sandbox(marks.get("programs", NO_PROGRAMS)))
-    views = _with_allowed_definers(server, strip_sandbox(marks.get("views", NO_VIEWS)))
-    nothing_to_create = programs == NO_PROGRAMS and views == NO_VIEWS
-    schemas = {} if new and nothing_to_create else read_schemas(context, server, schema, like)
-    live = schemas.get(schema, Schema(schema, "", ""))
-    if new:
-        spared = _titles_of(live)
-        programs = without(programs, spared)
-        views = without(views, spared)
-    programs = _without_orphaned_triggers(context, server, live, programs)
-    alter = alter_like_sql(live, schemas[like]) if like in schemas else []
-    clear = script(_clear_sql(live, spared) + alter)
-    if nothing_to_create and not clear:
-        return True
-    if server.galera:
-        live = _create_parked_triggers(context, server, live, programs, alter=alter, journal=journal)
-    before_views = [clear, _keeping_live_triggers(server, programs, live), b"\n"]
+    views = {each.schema: each.marks.get("views", b"") for each in activations}
+    needed = [each for each in activations if each.has_definitions or not new]
+    waiting = _scripts(context, server, needed, new=new)
+    if len(waiting) == 1:
+        schema = waiting[0].activation.schema
+        return {} if _load_alone(context, server, waiting[0]) else {schema: views[schema]}
+    pending_views = {}
+    while waiting:
+        done = _load_together(context, server, waiting)
+        for loaded in waiting[:done]:
+            create_invalid_views(context, server, loaded.activation.schema, invalid_views_in(loaded.views))
+        if done == len(waiting):
+            break
+        alone = waiting[done].activation
+        if not _start_again(context, server, alone):
+            pending_views[alone.schema] = views[alone.schema]
+        waiting = waiting[done + 1 :]
+    return pending_views
+
+
+def _scripts(
+    context: EngineContext, server: Server, activations: Sequence[Activation], *, new: bool = False
+) -> list[_Script]:
+    """Return the scripts of those `activations` that have anything to do, for the schemas as they are now."""
+    names = {name for each in activations for name in (each.schema, each.like)}
+    schemas = read_schemas(context, server, *sorted(names)) if names else {}
+    scripts = []
+    for each in activations:
+        live = schemas.get(each.schema, Schema(each.schema, "", ""))
+        programs = unwrapped(strip_sandbox(each.marks.get("programs", NO_PROGRAMS)))
+        views = _with_allowed_definers(server, strip_sandbox(each.marks.get("views", NO_VIEWS)))
+        spared = each.spared
+        if new:
+            spared = _titles_of(live)
+            programs = without(programs, spared)
+            views = without(views, spared)
+        programs = _without_orphaned_triggers(context, server, live, programs)
+        alter = alter_like_sql(live, schemas[each.like]) if each.like in schemas else []
+        clear = script(_clear_sql(live, spared) + alter)
+        if not (each.has_definitions or clear):
+            continue
+        if server.galera:
+            live = _create_parked_triggers(context, server, live, programs, alter=alter, journal=each.journal)
+        settled = replace(each, marks={"programs": programs, "views": views}, spared=spared)
+        scripts.append(_Script(settled, clear, _keeping_live_triggers(server, programs, live), views))
+    return scripts
+
+
+def _load_together(context: EngineContext, server: Server, scripts: Sequence[_Script]) -> int:
+    """Run `scripts` in one session until one fails. Return how many of them are known to have succeeded."""
+    names = [each.activation.schema for each in scripts]
+    # A view leaves its character set behind.
+    texts = [
+        script(["SET NAMES utf8mb4", "SET sql_mode = ''", use(name)]) + each.before_views + each.views + b"\n"
+        for name, each in zip(names, scripts, strict=True)
+    ]
+    try:
+        server.load(context, texts, what=f"programs and views of {some_of(names)}", short=True)
+    except RunFailed as error:
+        line = _LINE.search(error.message)
+        last_lines = list(accumulate(text.count(b"\n") for text in texts[:-1]))
+        return bisect_left(last_lines, int(line[1])) if line else 0
+    return len(scripts)
+
+
+def _start_again(context: EngineContext, server: Server, activation: Activation) -> bool:
+    """Run an activation whose script has failed midway. Return whether the schema has got its views."""
+    return all(_load_alone(context, server, each) for each in _scripts(context, server, [activation]))
+
+
+def _load_alone(context: EngineContext, server: Server, sql: _Script) -> bool:
+    """Run one schema's script, and deal with a rejected trigger or view. Return whether it has its views."""
+    activation, views = sql.activation, sql.views
+    schema, programs = activation.schema, activation.marks["programs"]
     try:
         what = f"programs and views of {schema}"
-        server.load(context, [*before_views, views], what=what, schema=schema, short=True)
+        server.load(context, [sql.before_views, views], what=what, schema=schema, short=True)
     except RunFailed as error:
-        remaining = _without_stale_trigger(context, schema, programs, error, lines_before=clear.count(b"\n"))
-        if remaining:  # a trigger refers to a dropped column: try again without that trigger
-            rest = {"programs": remaining, "views": views}
-            return activate(context, server, schema, rest, journal=journal, like=like, spared=spared)
-        if not view_names_in(views) or not _is_missing_object(error):
-            _tolerate_rejected_view(
-                server, schema, views, error, lines_before=b"".join(before_views).count(b"\n")
+        lines_before = sql.clear.count(b"\n")
+        if remaining := _without_stale_trigger(context, schema, programs, error, lines_before=lines_before):
+            return _start_again(
+                context, server, replace(activation, marks={"programs": remaining, "views": views})
             )
+        if not view_names_in(views) or not _is_missing_object(error):
+            _tolerate_rejected_view(server, schema, views, error, lines_before=sql.before_views.count(b"\n"))
     else:
         create_invalid_views(context, server, schema, invalid_views_in(views))
         return True
     # A view has failed. Start again with the programs alone, which also drops the views created so far.
-    activate(context, server, schema, {"programs": programs}, journal=journal, spared=spared)
+    _start_again(context, server, replace(activation, marks={"programs": programs}, like=""))
     return False
 
 

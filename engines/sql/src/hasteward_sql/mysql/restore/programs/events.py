@@ -13,7 +13,7 @@ from functools import partial
 from hasteward import EngineContext, Known, Manifest, attempt, short
 from hasteward_sql.mysql.collect.catalog import Schema
 from hasteward_sql.mysql.collect.client import Server, as_hex
-from hasteward_sql.mysql.dump.section_writer import read_definitions
+from hasteward_sql.mysql.dump.definition_reader import Definitions, read_definitions
 from hasteward_sql.mysql.facts.manifest import catalog_of
 from hasteward_sql.mysql.facts.program_rewrite import Rewrite, User
 from hasteward_sql.mysql.facts.quoting import account, qualified
@@ -89,19 +89,21 @@ def idle_scheduler(context: EngineContext, server: Server, manifest: Manifest) -
     return (f"all events, until the server's configuration has {setting}; for now: SET GLOBAL {setting}",)
 
 
-def live_definitions(context: EngineContext, server: Server, schema: Schema) -> tuple[bytes, bytes]:
-    """Dump the programs and the views of a live schema, with the true state of each event.
+def live_definitions(
+    context: EngineContext, server: Server, schemas: Sequence[Schema]
+) -> dict[str, Definitions]:
+    """Dump the programs and the views of each live schema, with the true state of each event.
 
     An event that was created on a peer is dumped as DISABLE ON SLAVE, and would run nowhere if it were
     recreated like that. So its state is taken from the peers.
     """
-    programs, views = read_definitions(context, server, schema)
-    if not server.peers:
-        return programs, views
-    enabled = live_events(context, server, [schema]).enabled.get(schema.name)
-    if enabled:
-        programs = Rewrite(enabled=enabled).apply(programs).text
-    return programs, views
+    names = [schema.name for schema in schemas]
+    dumped = dict(zip(names, read_definitions(context, server, schemas), strict=True))
+    states = live_events(context, server, schemas).enabled if server.peers else {}
+    for name, (programs, views) in dumped.items():
+        if enabled := states.get(name):
+            dumped[name] = Definitions(Rewrite(enabled=enabled).apply(programs).text, views)
+    return dumped
 
 
 def how_to_enable(schema: str, name: str, definer: User | None) -> str:

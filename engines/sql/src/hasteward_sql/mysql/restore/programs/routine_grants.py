@@ -7,13 +7,13 @@ They are recorded and granted again when a schema is replaced and when that is u
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from hasteward import EngineContext, RunFailed, Warned
 from hasteward_sql.mysql.collect.accounts import grant_mode_sql
 from hasteward_sql.mysql.collect.catalog import Schema
 from hasteward_sql.mysql.collect.client import Flavour, Server, as_hex
-from hasteward_sql.mysql.facts.quoting import account, qualified, text_literal
+from hasteward_sql.mysql.facts.quoting import account, qualified
 
 #: row of the marker table that lists the grants as statements
 ROUTINE_GRANTS = "rights"
@@ -22,27 +22,28 @@ _GRANTABLE = "Grant"
 _NO_ROUTINE = "ERROR 1305"
 
 
-def read_routine_grants(context: EngineContext, server: Server, schema: Schema) -> bytes:
-    """Return the grants on single routines of `schema` as a JSON list of statements, for the marker table.
+def read_routine_grants(
+    context: EngineContext, server: Server, schemas: Sequence[Schema]
+) -> dict[str, bytes]:
+    """Return the grants on each schema's single routines as a JSON list of statements, for its marker table.
 
     The server drops these grants with the routine, so a swap has to grant them again.
     """
-    if not schema.routines or not server.sees_accounts:
-        return b"[]"
-    columns = ("User", "Host", "Routine_type", "Routine_name", "Proc_priv")
-    rows = server.rows(
-        context,
-        f"SELECT {', '.join(map(as_hex, columns))} FROM mysql.procs_priv"
-        f" WHERE Db = {text_literal(schema.name)}",
-    )
-    statements = []
-    for user, host, kind, name, proc_priv in rows:
+    statements: dict[str, list[str]] = {schema.name: [] for schema in schemas}
+    with_routines = {schema.name for schema in schemas if schema.routines}
+    rows = []
+    if with_routines and server.sees_accounts:
+        columns = ("Db", "User", "Host", "Routine_type", "Routine_name", "Proc_priv")
+        rows = server.rows(context, f"SELECT {', '.join(map(as_hex, columns))} FROM mysql.procs_priv")
+    for schema, user, host, kind, name, proc_priv in rows:
+        if schema not in with_routines:
+            continue
         privileges = _privilege_list(str(proc_priv))
-        routine = qualified(schema.name, str(name))
+        routine = qualified(schema, str(name))
         grantee = account(str(user), _grantee_host(server, host))
         option = " WITH GRANT OPTION" if _GRANTABLE in str(proc_priv) else ""
-        statements.append(f"GRANT {privileges} ON {kind} {routine} TO {grantee}{option}")
-    return json.dumps(statements).encode()
+        statements[schema].append(f"GRANT {privileges} ON {kind} {routine} TO {grantee}{option}")
+    return {name: json.dumps(grants).encode() for name, grants in statements.items()}
 
 
 def _grantee_host(server: Server, host: str | None) -> str | None:

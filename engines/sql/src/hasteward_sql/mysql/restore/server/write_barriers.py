@@ -14,19 +14,15 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from itertools import groupby
-from operator import itemgetter
 
 from hasteward import EngineContext, some_of
-from hasteward_sql.mysql.collect.catalog import BARRIER_PREFIX, Schema, read_schemas
+from hasteward_sql.mysql.collect.catalog import BARRIER_PREFIX, Schema, in_schemas, read_schemas
 from hasteward_sql.mysql.collect.client import Flavour, Server, as_hex
 from hasteward_sql.mysql.facts.quoting import (
-    batches,
     encoded,
     identifier,
     qualified,
     script,
-    text_literal,
     use,
 )
 from hasteward_sql.mysql.facts.scanner import (
@@ -269,16 +265,14 @@ def _drop_parked_triggers(
 
 def _drop_sql(context: EngineContext, server: Server, schemas: Sequence[str]) -> list[str]:
     """Find the barrier triggers and checks in `schemas`, and return the statements that drop them."""
-    queries = [_barriers_sql(schema, number) for number, schema in enumerate(schemas)]
-    rows = []
-    for batch in batches(queries):
-        rows += server.rows(context, "; ".join(batch))
+    barriers: dict[str | None, list[tuple[str | None, str | None]]] = {}
+    for schema, name, table in server.rows(context, _barriers_sql(schemas)) if schemas else ():
+        barriers.setdefault(schema, []).append((name, table))
     check = "CONSTRAINT IF EXISTS" if server.flavour is Flavour.MARIADB else "CHECK"
     drops = []
-    for number, barriers in groupby(rows, itemgetter(0)):
-        schema = schemas[int(str(number))]
+    for schema in (schema for schema in schemas if schema in barriers):
         drops.append(use(schema))
-        for _, name, table in barriers:
+        for name, table in barriers[schema]:
             if table is None:
                 drops.append(f"DROP TRIGGER IF EXISTS {qualified(schema, str(name))}")
             else:
@@ -286,13 +280,13 @@ def _drop_sql(context: EngineContext, server: Server, schemas: Sequence[str]) ->
     return drops
 
 
-def _barriers_sql(schema: str, number: int) -> str:
-    """Return the queries for a schema's barriers. Each row has `number`, the name, and a check's table."""
+def _barriers_sql(schemas: Sequence[str]) -> str:
+    """Return the queries for the barriers of `schemas`. Each row has schema, name, and a check's table."""
     return (
-        f"SELECT HEX('{number}'), {as_hex('TRIGGER_NAME')}, NULL FROM information_schema.TRIGGERS"
-        f" WHERE EVENT_OBJECT_SCHEMA = {text_literal(schema)} AND TRIGGER_NAME LIKE '{BARRIER_PREFIX}%';"
-        f" SELECT HEX('{number}'), {as_hex('CONSTRAINT_NAME')}, {as_hex('TABLE_NAME')} FROM"
-        " information_schema.TABLE_CONSTRAINTS"
-        f" WHERE TABLE_SCHEMA = {text_literal(schema)} AND CONSTRAINT_TYPE = 'CHECK'"
-        f" AND CONSTRAINT_NAME LIKE '{BARRIER_PREFIX}%'"
+        f"SELECT {as_hex('EVENT_OBJECT_SCHEMA')}, {as_hex('TRIGGER_NAME')}, NULL"
+        f" FROM information_schema.TRIGGERS WHERE {in_schemas('EVENT_OBJECT_SCHEMA', schemas)}"
+        f" AND TRIGGER_NAME LIKE '{BARRIER_PREFIX}%';"
+        f" SELECT {as_hex('TABLE_SCHEMA')}, {as_hex('CONSTRAINT_NAME')}, {as_hex('TABLE_NAME')}"
+        f" FROM information_schema.TABLE_CONSTRAINTS WHERE {in_schemas('TABLE_SCHEMA', schemas)}"
+        f" AND CONSTRAINT_TYPE = 'CHECK' AND CONSTRAINT_NAME LIKE '{BARRIER_PREFIX}%'"
     )

@@ -7,7 +7,7 @@ Stored programs and views are created from statements in our marker tables. Afte
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import count
 
@@ -48,13 +48,14 @@ from hasteward_sql.mysql.collect.marks import (
     swap_flag_table,
     unmark_sql,
 )
+from hasteward_sql.mysql.dump.definition_reader import Definitions
 from hasteward_sql.mysql.dump.definitions import Title
 from hasteward_sql.mysql.dump.section_writer import schema_options_sql
 from hasteward_sql.mysql.facts.quoting import identifier, qualified
 from hasteward_sql.mysql.restore.programs.activation import (
+    Activation,
     activate,
     complete_views,
-    needs_activation,
     spare_changed_objects,
     try_definers_sql,
 )
@@ -175,14 +176,27 @@ def _prepare_all(
     marked as "made", so that an undo drops it again.
     """
     schemas, crossings = read_all(context, server)
-    statements = []
     for names in swaps:
         if names.live not in schemas:
             schemas[names.live] = create_missing(context, server, names, schemas)
             made.add(names.live)
-        live = schemas[names.live]
+    replaced = [schemas[names.live] for names in swaps]
+    definitions = live_definitions(context, server, replaced)
+    grants = read_routine_grants(context, server, replaced)
+    statements = []
+    for names, live in zip(swaps, replaced, strict=True):
         more = {**rows, "made": "1"} if names.live in made and live.bare else rows
-        statements += _old_schema_sql(context, server, names, live, crossings, swaps=swaps, more=more)
+        statements += _old_schema_sql(
+            context,
+            server,
+            names,
+            live,
+            crossings,
+            swaps=swaps,
+            definitions=definitions[live.name],
+            grants=grants[live.name],
+            more=more,
+        )
     context.check_lease()
     server.run(context, *statements, what=f"recording the definition of {_live_names(swaps)}")
     return schemas, crossings
@@ -213,21 +227,23 @@ def _old_schema_sql(
     crossings: Sequence[CrossSchemaKey],
     *,
     swaps: Sequence[SwapNames],
+    definitions: Definitions,
+    grants: bytes,
     more: Mapping[str, str],
 ) -> list[str]:
     """Return the SQL that creates the schema `names.old`, and marks it with all that a reversal needs.
 
-    That is the live schema's programs, views, grants on routines and foreign keys across schemas, and the
+    That is the live schema's `definitions`, `grants` on routines and foreign keys across schemas, and the
     marker rows in `more`. The stage is written last, so a schema that has a stage is fully prepared.
     """
     swapped = [other.live for other in swaps]  # all schemas that change in the same RENAME
     keys = read_keys(context, server, involving(crossings, names.live))
-    programs, views = live_definitions(context, server, live)
+    programs, views = definitions
     texts = {"new": names.new, "beside": json.dumps(swapped), _BACK: "", **more}
     texts["tables"] = json.dumps(live.content)
     if names.vacate:
         texts["vacate"] = "1"
-    rows = {"programs": programs, "views": views, ROUTINE_GRANTS: read_routine_grants(context, server, live)}
+    rows = {"programs": programs, "views": views, ROUTINE_GRANTS: grants}
     rows[OWN_KEYS] = serialized(key for key in keys if key.schema == names.live)
     rows[INCOMING_KEYS] = serialized(key for key in keys if key.schema not in swapped)
     return [
@@ -255,7 +271,7 @@ def _activate_restored(
     schemas = finish_exchange(
         context, server, {_forward_move(names): marks for names, marks in outgoing.items()}
     )
-    pending_views = {}
+    activations = []
     for names, stored in incoming.items():
         live = schemas[names.live]
         marks = stored
@@ -265,24 +281,28 @@ def _activate_restored(
             marks, spared = spare_changed_objects(
                 context, server, live, stored, outgoing[names], altered=True
             )
-        is_needed = needs_activation(live, marks, like=schemas.get(names.new))
-        if is_needed and not activate(
-            context, server, names.live, marks, journal=names.old, like=names.new, spared=spared
-        ):
-            pending_views[names.live] = marks.get("views", b"")
+        activations.append(Activation(names.live, marks, journal=names.old, like=names.new, spared=spared))
+    pending_views = activate(context, server, [each for each in activations if each.is_needed(schemas)])
+    for names, stored in incoming.items():
         add_keys(context, server, [(stored, OWN_KEYS), (outgoing[names], INCOMING_KEYS)])
-        restore_routine_grants(context, server, stored, outgoing[names])
-        _allow_writes(context, server, live, names.old)
+    restore_routine_grants(context, server, *incoming.values(), *outgoing.values())
+    _allow_writes(context, server, incoming, schemas)
     return pending_views
 
 
-def _allow_writes(context: EngineContext, server: Server, live: Schema, old: str) -> None:
+def _allow_writes(
+    context: EngineContext, server: Server, swaps: Iterable[SwapNames], schemas: Mapping[str, Schema]
+) -> None:
     """Remove the write barriers from tables that became live before they had their triggers.
 
-    `old` records the swap. An incomplete schema that an undo brings back keeps its barriers.
+    An incomplete schema that an undo brings back keeps its barriers.
     """
-    if has_barrier_triggers(live) and not live.loading:
-        remove_barriers(context, server, {live.name: old})
+    journals = {
+        names.live: names.old
+        for names in swaps
+        if has_barrier_triggers(schemas[names.live]) and not schemas[names.live].loading
+    }
+    remove_barriers(context, server, journals)
 
 
 def finish_swaps(
@@ -413,17 +433,18 @@ def _activate_replaced(
         if _BACK in marks
     }
     schemas = finish_exchange(context, server, moves)
-    pending_views = {}
+    activations = []
     for names, stored in begun.items():
         restored = read_marks(context, server, names.new)
         marks, spared = spare_changed_objects(
             context, server, schemas[names.live], stored, restored, altered=altered
         )
-        if not activate(context, server, names.live, marks, journal=names.old, like=names.old, spared=spared):
-            pending_views[names.live] = marks.get("views", b"")
+        activations.append(Activation(names.live, marks, journal=names.old, like=names.old, spared=spared))
+    pending_views = activate(context, server, activations)
+    for stored in begun.values():
         add_keys(context, server, [(stored, OWN_KEYS), (stored, INCOMING_KEYS)])
-        restore_routine_grants(context, server, stored)
-        _allow_writes(context, server, schemas[names.live], names.old)
+    restore_routine_grants(context, server, *begun.values())
+    _allow_writes(context, server, begun, schemas)
     complete_views(context, server, pending_views)
 
 

@@ -27,8 +27,8 @@ from hasteward_sql.mysql.collect.foreign_keys import (
 from hasteward_sql.mysql.collect.lacks import report_lack
 from hasteward_sql.mysql.collect.marks import MOVING, KeptSchema, create_marker_sql, record_sql, set_mark_sql
 from hasteward_sql.mysql.collect.parked_tables import TableMove, TableName, parked_name, read_links
+from hasteward_sql.mysql.dump.definition_reader import read_programs
 from hasteward_sql.mysql.dump.definitions import only_triggers, trigger_tables, triggers_on
-from hasteward_sql.mysql.dump.section_writer import read_definitions
 from hasteward_sql.mysql.facts.quoting import identifier, qualified, script, use
 from hasteward_sql.mysql.facts.scanner import tokens, unquoted
 from hasteward_sql.mysql.facts.table_filter import FOREIGN_KEY
@@ -166,7 +166,7 @@ def _read_triggers_and_keys(context: EngineContext, server: Server, table: Table
     schema = read_schemas(context, server, live)[live]
     programs = b""
     if name in schema.trigger_tables.values():
-        programs, _views = read_definitions(context, server, schema)
+        programs = read_programs(context, server, schema)
     keys = read_keys(context, server, read_links(context, server, table))
     if not (programs or keys):
         return {}

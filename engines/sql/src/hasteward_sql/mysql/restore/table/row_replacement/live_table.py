@@ -10,8 +10,8 @@ from hasteward import EngineContext, Refused
 from hasteward_sql.mysql.collect.catalog import BARRIER_PREFIX, Schema, read_schemas
 from hasteward_sql.mysql.collect.client import Server, as_hex, plain_each
 from hasteward_sql.mysql.collect.parked_tables import ForeignKeyLink, TableName, read_links
+from hasteward_sql.mysql.dump.definition_reader import read_programs
 from hasteward_sql.mysql.dump.definitions import only_triggers
-from hasteward_sql.mysql.dump.section_writer import read_programs
 from hasteward_sql.mysql.facts.quoting import literal, quoted
 from hasteward_sql.mysql.restore.server.blockers import session_sql
 
