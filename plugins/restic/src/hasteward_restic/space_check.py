@@ -1,15 +1,14 @@
-"""Measure the space of a repository, and prepare for the day when it is full."""
+"""Prepare for the day when a repository is full."""
 
 from __future__ import annotations
 
 from contextlib import suppress
-from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from hasteward.adapters.location import command_for
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.suggestion import Advised, Hint
-from hasteward_restic.free_space import Space, expected_growth, shortage
+from hasteward_restic.free_space import expected_growth, shortage
 from hasteward_restic.parts import local_disk
 
 if TYPE_CHECKING:
@@ -19,20 +18,6 @@ if TYPE_CHECKING:
 
 #: with room for this many times what a run has added, the snapshots are not listed
 _AMPLE_SPACE_FACTOR = 100
-
-
-@dataclass(frozen=True, slots=True)
-class Measuring:
-    """Measure a repository's space. This is a request, so that it can run where a PVC is mounted."""
-
-    repository: RepositoryRequest
-
-    def perform(self, run: Execution) -> tuple[Space, int] | None:
-        """Return the space and the expected growth; None if the storage does not report its space."""
-        repository = run.repository(self.repository)
-        disk = local_disk(repository)
-        space = disk.space() if disk else None
-        return (space, expected_growth(repository.snapshots(), run.clock.now())) if space else None
 
 
 def after_writing(run: Execution, request: RepositoryRequest, repository: Repository, added: int) -> None:

@@ -19,13 +19,13 @@ from hasteward.domain.suggestion import Suggestion
 from hasteward.plugins import INSTALL_AN_ENGINE
 from hasteward.ports.kubernetes import NO_KUBERNETES, SECRETS
 from hasteward.ports.request import Access, ClusterRequest, PasswordSecret, RepositoryRequest
-from hasteward_commands.backups.request import BackupsRequest
+from hasteward_commands.doctor.measuring import Measuring
 from hasteward_commands.doctor.readiness import check_engines, check_with_window
 from hasteward_commands.opening import Opening
 from hasteward_commands.permissions import connect
 from hasteward_commands.protection import store_protections
 from hasteward_restic.free_space import shortage
-from hasteward_restic.space_check import Measuring, remedy
+from hasteward_restic.space_check import remedy
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -143,8 +143,7 @@ class DoctorRequest:
             yield _problem("repository", error)
             return
         yield CheckData("repository", "ok", f"{info.id[:10]} at {info.location}", "")
-        yield from _check_space(run, self.repository)
-        yield from _check_pieces(run, self.repository)
+        yield from _check_size(run, self.repository)
         try:
             for protection in store_protections(run, self.repository, "checking the object locks"):
                 yield from (_check_data(check, None) for check in protection.checks())
@@ -238,31 +237,20 @@ def _usable(repository: RepositoryRequest | HastewardError | None) -> Repository
     return None if isinstance(repository, HastewardError) else repository
 
 
-def _check_space(run: Execution, repository: RepositoryRequest) -> Iterator[CheckData]:
-    """Check that the next backups fit into the repository. Yields nothing if its free space is unknown."""
+def _check_size(run: Execution, repository: RepositoryRequest) -> Iterator[CheckData]:
+    """Check that the next backups fit, if the free space is known, and that saved logs slow nothing down."""
     try:
-        measured = run.perform(Measuring(repository))
+        measures = run.perform(Measuring(repository))
     except HastewardError as error:
         yield CheckData("space", "skipped", error.message, error.hint)
         return
-    if measured is None:
-        return
-    space, growth = measured
-    if reason := shortage(space, growth):
-        yield CheckData("space", "problem" if space.is_full else "warning", reason, remedy(repository))
-    else:
-        yield CheckData("space", "ok", str(space), "")
-
-
-def _check_pieces(run: Execution, repository: RepositoryRequest) -> Iterator[CheckData]:
-    """Warn if the repository has so many pieces of saved logs that commands are slow."""
-    try:
-        pieces = run.perform(BackupsRequest(repository)).pieces
-    except HastewardError as error:
-        yield CheckData("pieces", "skipped", error.message, error.hint)
-        return
-    if pieces >= _MANY_PIECES:
-        text = f"the repository has {pieces} pieces of saved logs, which slow every command down"
+    if space := measures.space:
+        if reason := shortage(space, measures.growth):
+            yield CheckData("space", "problem" if space.is_full else "warning", reason, remedy(repository))
+        else:
+            yield CheckData("space", "ok", str(space), "")
+    if measures.pieces >= _MANY_PIECES:
+        text = f"the repository has {measures.pieces} pieces of saved logs, which slow every command down"
         yield CheckData(
             "pieces", "warning", text, "prune it daily, or give the clusters separate repositories"
         )

@@ -161,6 +161,7 @@ def _read_saved_logs(
         return _SavedLogs((), was_read=False)
     try:
         opened = run.repository(repository)
+        opened.prefetch("snapshots")
         opened.open()
         return _SavedLogs(log_chains(opened.snapshots(), str(request.cluster)), was_read=True)
     except HastewardError:
