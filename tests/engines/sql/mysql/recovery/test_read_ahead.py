@@ -45,3 +45,32 @@ def test_one_session_gives_the_files_after_the_first(
     changed: Mapping[str, bytes], fetched: list[str]
 ) -> None:
     assert read_in_order(changed) == (fetched, 1)
+
+
+@pytest.mark.parametrize(
+    ("sizes", "sessions"),
+    [
+        pytest.param([1] * 5, [NAMES], id="small files"),
+        pytest.param([1, 1, 0, 1, 1], [NAMES[3:], NAMES[:2]], id="one is removed"),
+        pytest.param([1, 1, 5, 1, 1], [NAMES[3:], NAMES[:2]], id="one is large"),
+    ],
+)
+def test_a_reader_that_goes_back_gets_the_small_files_together(
+    sizes: list[int], sessions: list[list[str]]
+) -> None:
+    contents = {file: FILES[file].ljust(mib << 20) for file, mib in zip(NAMES, sizes, strict=True) if mib}
+    asked = []
+
+    def fetch_files(files: Sequence[str], write: Write) -> None:
+        asked.append(files)
+        for file in files:
+            write(contents[file])
+
+    read_ahead = ReadAhead({file: len(content) for file, content in contents.items()}, fetch_files)
+    beginnings = {}
+    for file in reversed(NAMES):
+        read_ahead.fetch_back_from(file)
+        if chunks := read_ahead.chunks_of(file, len(MAGIC), len(FILES[file])):
+            beginnings[file] = b"".join(chunks)
+    assert asked == sessions
+    assert beginnings == {file: FILES[file] for files in sessions for file in files}

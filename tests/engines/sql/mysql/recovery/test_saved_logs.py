@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import re
 import shlex
+import shutil
 from collections.abc import Iterator
 
 import pytest
@@ -74,15 +75,12 @@ def test_many_files_cost_as_many_logins_and_starts_of_restic_as_a_few(mysql: boo
         site.said("backup")
         site.save_logs()
 
-        def connections() -> int:
-            return int(site.sql("SHOW GLOBAL STATUS LIKE 'Connections'").split()[1])
-
         def cost_of_saving(numbers: range) -> tuple[int, int]:
             site.sql("".join(f"INSERT INTO a.t VALUES ({n}, ''); FLUSH BINARY LOGS;" for n in numbers))
             starts.write_text("")
-            before = connections()
+            before = site.connections()
             site.save_logs()
-            return len(starts.read_text().splitlines()), connections() - before
+            return len(starts.read_text().splitlines()), site.connections() - before
 
         few_starts, few_logins = cost_of_saving(range(2, 5))
         many_starts, many_logins = cost_of_saving(range(5, 41))
@@ -93,6 +91,47 @@ def test_many_files_cost_as_many_logins_and_starts_of_restic_as_a_few(mysql: boo
         site.said("restore", "--at", "latest", "--yes")
         assert site.numbers() == ",".join(map(str, range(1, 41)))
         assert len(re.findall(r"dump .*/logs\b", starts.read_text())) == 1
+
+
+@pytest.mark.skipif(not shutil.which("strace"), reason="needs strace")
+@pytest.mark.parametrize("mysql", BOTH)
+def test_many_files_are_saved_and_searched_with_as_many_processes_as_a_few(mysql: bool) -> None:
+    with logged_site("--binlog-format=ROW", mysql=mysql) as site:
+        site.said("backup")
+        site.save_logs()
+        forks = site.watch_forks()
+
+        def processes(*argv: str) -> tuple[int, str]:
+            forks.write_text("")
+            text = site.said(*argv)
+            return len(forks.read_text().splitlines()), text
+
+        def cost_of(files: int, listed: int) -> tuple[int, int]:
+            site.sql("FLUSH BINARY LOGS")
+            site.save_logs()
+            site.purge()  # The search goes on into the repository.
+            site.sql("UPDATE a.t SET x = UUID(); FLUSH BINARY LOGS;" * files)
+            saving, _ = processes("backup", "--method", "logs")
+            searching, changes = processes("get", "changes", "--min-rows", "1")
+            assert changes.count("UPDATE a.t") == listed
+            return saving, searching
+
+        few_saving, few_searching = cost_of(3, listed=3)
+        many_saving, many_searching = cost_of(100, listed=103)
+        # Two runs can differ by a question, but not by a process for each file.
+        assert many_saving <= few_saving + 40
+        assert many_searching <= few_searching + 40
+
+
+def test_without_perl_many_files_still_cost_few_logins(site: LoggedSite) -> None:
+    broken = site.tool.folder / "perl"
+    broken.write_text("#!/bin/sh\nexit 127\n")
+    broken.chmod(0o755)
+    site.watcher = ("env", f"PATH={site.tool.folder}:/usr/bin:/bin")
+    site.sql("UPDATE a.t SET x = UUID(); FLUSH BINARY LOGS;" * 40)
+    before = site.connections()
+    assert site.said("get", "changes", "--min-rows", "1").count("UPDATE a.t") == 40
+    assert site.connections() - before < 20
 
 
 def test_moments_and_changes_come_from_the_repository_after_a_purge_and_without_a_server(

@@ -46,10 +46,13 @@ class LoggedSite:
     server: MariaDB | MySQL
     tool: Hasteward
     name: str = field(default_factory=lambda: f"wiki-{secrets.token_hex(3)}")
+    #: a program under which the commands beside the server run
+    watcher: tuple[str, ...] = ()
 
     @property
     def flags(self) -> tuple[str, ...]:
-        where = ("-e", "standalone", "-n", "here", "-c", self.name, "--via", " ".join(self.server.prefix))
+        via = " ".join((*self.watcher, *self.server.prefix))
+        where = ("-e", "standalone", "-n", "here", "-c", self.name, "--via", via)
         db_type = "mysql" if isinstance(self.server, MySQL) else "mariadb"
         return (*where, "--db-type", db_type, "--secret-file", str(self.tool.folder / "word"))
 
@@ -68,6 +71,9 @@ class LoggedSite:
 
     def numbers(self, table: str = "a.t") -> str:
         return self.sql(f"SELECT GROUP_CONCAT(n ORDER BY n) FROM {table}")  # noqa: S608 - a name of the test
+
+    def connections(self) -> int:
+        return int(self.sql("SHOW GLOBAL STATUS LIKE 'Connections'").split()[1])
 
     def said(self, *argv: str, status: int = 0) -> str:
         text = " ".join(self.tool.said(*argv, *self.flags, status=status).split())
@@ -114,6 +120,13 @@ class LoggedSite:
         shim.chmod(0o755)
         self.tool.environment["PATH"] = f"{shim.parent}:{self.tool.environment['PATH']}"
         return starts
+
+    def watch_forks(self) -> Path:
+        """Return a file that gets a line for each process that the commands start beside the server."""
+        log = self.tool.folder / "forks"
+        forks = ("--seccomp-bpf", "--trace=/fork|clone", "--signal=none", "--status=successful")
+        self.watcher = ("strace", "-fqqA", *forks, "-o", str(log))
+        return log
 
     def pieces(self) -> list[dict[str, Any]]:
         """The snapshots of the saved logs as restic lists them, oldest first."""

@@ -93,7 +93,7 @@ def list_changes(
 
 def _events_since(logs: LogReader, start: int) -> Iterator[LogEvent]:
     """Yield all events from the file that was current at time `start`. Warn if the logs begin later."""
-    for first_file in reversed(list(logs.sizes)):
+    for first_file in logs.newest_first():
         begin = logs.begins_at(first_file)
         if begin < start:
             break

@@ -121,6 +121,7 @@ class ContinuedLogs(BinaryLogs):
         present = {file: size for file, size in live.sizes.items() if file not in self._purged}
         sizes = dict(sorted({**self._purged, **present}.items(), key=lambda item: file_number(item[0])))
         super().__init__(live.context, live.server, live.now, sizes, live.ahead)
+        self.read_ahead = live.read_ahead  # It must not ask the server for purged files.
 
     def created_at(self, file: str) -> int:
         """Return the Unix time at which the server created this file."""

@@ -63,13 +63,18 @@ exit "$s"
 # shellcheck disable=SC2086  # $p is one of two fixed names
 #: Prints $4 logs with the program $3, in one connection. Their names are $1 and the numbers from $2 on.
 #: A folder has the name of the log after them, so the program fails there. The reader sees what has come.
+#: `ln` makes only one link to a target. So Perl makes them all, and `ln` those that are missing without it.
 _FETCH_FILES = r"""b=$1 n=$2 p=$3 m=$(($2 + $4)); shift 4
 name() { f=$1; while [ ${#f} -lt 6 ]; do f=0$f; done; f=$b.$f; }
 command -v $p >/dev/null || p=mysqlbinlog
 d=$(mktemp -d) || exit
 trap 'rm -rf "$d"' EXIT; trap 'exit 143' TERM
 name "$m"; mkdir "$d/$f" || exit
-while [ "$m" -gt "$n" ]; do m=$((m - 1)); name "$m"; ln -s /dev/stdout "$d/$f" || exit; done
+LC_ALL=C PERL5OPT='' perl -e '($b, $n, $m) = @ARGV;
+  symlink "/dev/stdout", sprintf "%s.%06d", $b, $_ for $n .. $m - 1' "$d/$b" "$n" "$m" </dev/null 2>/dev/null
+while [ "$m" -gt "$n" ]; do
+  m=$((m - 1)); name "$m"; [ -L "$d/$f" ] || ln -s /dev/stdout "$d/$f" || exit
+done
 $p --defaults-file=/dev/stdin "$@" --to-last-log --result-file="$d/" "$f" | cat
 """
 #: MySQL counts this header in the size of an encrypted file, but not in positions
@@ -119,12 +124,19 @@ class BinaryLogs(LogReader):
         self.ahead = ahead
         self._is_readable = is_readable
         self._paused: _PausedRead | None = None
-        self._read_ahead = ReadAhead(sizes, partial(_fetch_files, context, server))
+        self.read_ahead = ReadAhead(sizes, partial(_fetch_files, context, server))
 
     def created_at(self, file: str) -> int:
         """Return the Unix time at which the server created this file."""
         with contextlib.closing(self.read(file)) as events:
             return next(events).time
+
+    def newest_first(self) -> Iterator[str]:
+        """Yield the names of the files. If the newest is not enough, small ones are fetched together."""
+        for age, file in enumerate(super().newest_first()):
+            if age:
+                self.read_ahead.fetch_back_from(file)
+            yield file
 
     def replay_settings(self) -> ReplaySettings:
         """Return the settings that the server has now."""
@@ -243,7 +255,7 @@ class BinaryLogs(LogReader):
         if at >= POSITION_LIMIT:
             self._fetch_beyond_4_gib(file, at, write, limit)
             return
-        if chunks := self._read_ahead.chunks_of(file, at, limit):
+        if chunks := self.read_ahead.chunks_of(file, at, limit):
             for chunk in chunks:
                 write(chunk)
             return

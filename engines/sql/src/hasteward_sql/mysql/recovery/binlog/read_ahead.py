@@ -14,6 +14,8 @@ from hasteward_sql.mysql.recovery.binlog.log_events import MAGIC
 
 #: the most that one session fetches
 _BATCH_BYTES = 64 * 1024 * 1024
+#: A larger file is not fetched whole for a look at its beginning, because a session of its own costs less.
+_SMALL_BYTES = 4 * 1024 * 1024
 _CHUNK_BYTES = 1024 * 1024
 
 type Write = Callable[[bytes | memoryview], object]
@@ -35,23 +37,29 @@ class ReadAhead:
 
     def chunks_of(self, file: str, at: int, limit: int) -> Iterator[bytes] | None:
         """Return a whole file, or its first `limit` bytes. Return None if it has to be fetched by itself."""
-        is_next = file == _next_name(self._previous)
+        is_next = file == _neighbour(self._previous, 1)
         self._previous = file
         if at != len(MAGIC):
             return None
-        is_kept = self._batch is not None and file in self._batch.spans
-        if is_next and not (is_kept or self._has_failed):
-            self._fetch_from(file)
+        if is_next:
+            self._fetch_from(file, step=1, largest=_BATCH_BYTES)
         return self._batch.chunks_of(file, limit) if self._batch and file in self._batch.spans else None
 
-    def _fetch_from(self, file: str) -> None:
-        """Fetch the file and as many of the next ones as fit into a batch."""
-        sizes: dict[str, int] = {}
+    def fetch_back_from(self, file: str) -> None:
+        """Fetch the file and earlier ones, for a reader that goes back through their beginnings."""
+        self._fetch_from(file, step=-1, largest=_SMALL_BYTES)
+
+    def _fetch_from(self, file: str, *, step: int, largest: int) -> None:
+        """Unless the file is kept, fetch it and as many of the next or previous ones as fit into a batch."""
+        if self._has_failed or (self._batch and file in self._batch.spans):
+            return
+        found: list[tuple[str, int]] = []
         total = 0
-        while (size := self._sizes.get(file)) and total + size <= _BATCH_BYTES:
-            sizes[file] = size
+        while (size := self._sizes.get(file)) and size <= min(largest, _BATCH_BYTES - total):
+            found.append((file, size))
             total += size
-            file = _next_name(file)
+            file = _neighbour(file, step)
+        sizes = dict(found[::step])
         if len(sizes) <= 1:
             return
         self._batch = None
@@ -102,7 +110,7 @@ def _discard(file: BinaryIO) -> None:
         file.close()
 
 
-def _next_name(file: str) -> str:
-    """Return ``log.000003`` for ``log.000002``, and "" for ""."""
+def _neighbour(file: str, step: int) -> str:
+    """Return ``log.000003`` for ``log.000002`` and the `step` 1, and "" for ""."""
     base, _, digits = file.rpartition(".")
-    return file and f"{base}.{int(digits) + 1:06}"
+    return file and f"{base}.{int(digits) + step:06}"

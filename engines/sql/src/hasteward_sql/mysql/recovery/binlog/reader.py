@@ -144,6 +144,10 @@ class LogReader(ABC):
         files = list(self.sizes)
         return files[files.index(file) :]
 
+    def newest_first(self) -> Iterator[str]:
+        """Yield the names of the files, for a reader that goes back through their beginnings."""
+        return reversed(list(self.sizes))
+
     def chain(self, first: str, offset: int, position: str) -> Generator[LogEvent]:
         """Yield all events from `offset` in the file `first`, where the GTIDs are `position`.
 
