@@ -7,20 +7,16 @@ from bisect import bisect_left
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from itertools import accumulate, groupby
-from operator import itemgetter
+from itertools import accumulate
 
-from hasteward import EngineContext, Lack, LackKind, RunFailed, SkippedObject, Warned, some_of
+from hasteward import EngineContext, RunFailed, Warned, some_of
 from hasteward_sql.mysql.collect.catalog import Schema, read_schemas
 from hasteward_sql.mysql.collect.client import Flavour, Server
-from hasteward_sql.mysql.collect.lacks import report_lack, server_words
 from hasteward_sql.mysql.collect.views import (
     OUR_DROP,
     invalid_views_in,
     view_at,
     view_names_in,
-    view_statements_in,
-    with_drop_view,
 )
 from hasteward_sql.mysql.dump.definition_reader import NO_PROGRAMS, NO_VIEWS
 from hasteward_sql.mysql.dump.definitions import (
@@ -33,7 +29,7 @@ from hasteward_sql.mysql.dump.definitions import (
     without,
 )
 from hasteward_sql.mysql.dump.section_writer import schema_options_sql
-from hasteward_sql.mysql.facts.charsets import CODECS, in_own_charsets
+from hasteward_sql.mysql.facts.charsets import in_own_charsets
 from hasteward_sql.mysql.facts.compatibility import strip_sandbox, unwrapped
 from hasteward_sql.mysql.facts.program_rewrite import Rewrite, definers_in
 from hasteward_sql.mysql.facts.quoting import account, identifier, qualified, script, use
@@ -56,8 +52,6 @@ _MISSING_OBJECT = (
 #: a server keeps a trigger whose column was dropped, and refuses to create it
 _NO_COLUMN = re.compile(r"ERROR 1054 \(\w+\) at line (\d+): (Unknown column .* in '(?:OLD|NEW)')")
 _LINE = re.compile(r"ERROR \d+ \(\w+\) at line (\d+)")
-#: the statement that creates each view, by schema and name
-_ViewStatements = dict[tuple[str, str], bytes]
 
 
 def try_definers_sql(scratch: str, programs: bytes, views: bytes) -> list[str]:
@@ -77,15 +71,15 @@ def try_definers_sql(scratch: str, programs: bytes, views: bytes) -> list[str]:
     return statements
 
 
-def _with_allowed_definers(server: Server, text: bytes) -> bytes:
+def with_allowed_definers(server: Server, text: bytes) -> bytes:
     """Return programs or views with the user as their definer, unless the user may name other definers.
 
     `check_definers` has already asked for consent to this change.
     """
-    return text if server.sets_definers else _with_user_as_definer(server, text)
+    return text if server.sets_definers else with_user_as_definer(server, text)
 
 
-def _with_user_as_definer(server: Server, text: bytes) -> bytes:
+def with_user_as_definer(server: Server, text: bytes) -> bytes:
     """Return programs or views with the connected user as their definer, if its account is known."""
     own_account = server.privileges.account
     if not own_account:
@@ -96,7 +90,7 @@ def _with_user_as_definer(server: Server, text: bytes) -> bytes:
 
 def loadable(server: Server, programs: bytes) -> bytes:
     """Return dumped programs as plain statements, with definers and encodings that this user can load."""
-    stored = _with_allowed_definers(server, unwrapped(strip_sandbox(programs)))
+    stored = with_allowed_definers(server, unwrapped(strip_sandbox(programs)))
     return in_own_charsets(stored, names_parsed=server.flavour is Flavour.MYSQL)
 
 
@@ -248,7 +242,7 @@ def _scripts(
     for each in activations:
         live = schemas.get(each.schema, Schema(each.schema, "", ""))
         programs = unwrapped(strip_sandbox(each.marks.get("programs", NO_PROGRAMS)))
-        views = _with_allowed_definers(server, strip_sandbox(each.marks.get("views", NO_VIEWS)))
+        views = with_allowed_definers(server, strip_sandbox(each.marks.get("views", NO_VIEWS)))
         spared = each.spared
         if new:
             spared = _titles_of(live)
@@ -301,7 +295,7 @@ def _load_alone(context: EngineContext, server: Server, sql: _Script) -> bool:
             return _start_again(
                 context, server, replace(activation, marks={"programs": remaining, "views": views})
             )
-        if not view_names_in(views) or not _is_missing_object(error):
+        if not view_names_in(views) or not is_missing_object(error):
             _tolerate_rejected_view(server, schema, views, error, lines_before=sql.before_views.count(b"\n"))
     else:
         create_invalid_views(context, server, schema, invalid_views_in(views))
@@ -373,7 +367,7 @@ def _tolerate_rejected_view(
     server.omissions.lists_all_views = True
 
 
-def _is_missing_object(error: RunFailed) -> bool:
+def is_missing_object(error: RunFailed) -> bool:
     """Return whether a statement failed because a table, column, routine or definer is missing."""
     return any(number in error.message for number in _MISSING_OBJECT)
 
@@ -401,94 +395,3 @@ def _without_stale_trigger(
             context.reporter.emit(Warned("restore.trigger", text))
             return b"".join(units[:index] + units[index + 1 :])
     return b""
-
-
-def complete_views(context: EngineContext, server: Server, pending: Mapping[str, bytes]) -> None:
-    """Create the views that `activate` has left out, and report any that fail. `pending` has them by schema.
-
-    No view can be built on a view whose definer is missing or has no privileges yet. So all views are first
-    created with the user as their definer, and get their real definers in the reverse order.
-    """
-    if not pending:
-        return
-    pending = {
-        schema: _with_allowed_definers(server, strip_sandbox(views)) for schema, views in pending.items()
-    }
-    statements: _ViewStatements = {}
-    for schema, views in pending.items():
-        statements |= {(schema, name): sql for name, sql in view_statements_in(views).items()}
-    schemas, created = _create_in_rounds(context, server, pending, statements)
-    in_order_of_creation = created | statements
-    if _restore_definers(context, server, in_order_of_creation):
-        schemas = read_schemas(context, server)
-    for schema, views in pending.items():
-        create_invalid_views(context, server, schema, invalid_views_in(views))
-        missing = [name for name in view_names_in(views) if name not in schemas[schema].views]
-        for name in missing:
-            _create_or_skip(context, server, schema, name, statements[schema, name])
-
-
-def _create_in_rounds(
-    context: EngineContext, server: Server, pending: Mapping[str, bytes], statements: _ViewStatements
-) -> tuple[dict[str, Schema], _ViewStatements]:
-    """Load the `pending` views of each schema until a round adds none, because views may need each other.
-
-    Return the server's schemas afterwards, and the `statements` of the created views in order of creation.
-    """
-    created: _ViewStatements = {}
-    previous_count = -1
-    while True:
-        for schema, views in pending.items():
-            server.load(
-                context,
-                [_with_user_as_definer(server, views)],
-                what=f"views of {schema}",
-                schema=schema,
-                force=True,
-            )
-        schemas = read_schemas(context, server)
-        for (schema, name), sql in statements.items():
-            if name in schemas[schema].views:
-                created[schema, name] = sql
-        count = sum(len(schemas[schema].views) for schema in pending)
-        if count <= previous_count:
-            return schemas, created
-        previous_count = count
-
-
-def _restore_definers(context: EngineContext, server: Server, statements: _ViewStatements) -> bool:
-    """Give the views their real definers, after all were created as the user. Return whether any needed it.
-
-    No view can be built on a view whose definer is missing or lacks privileges. `statements` are in order of
-    creation, so in reverse each view is recreated while the views below it are still the user's.
-    """
-    of_others = [
-        (schema, sql)
-        for (schema, _), sql in reversed(statements.items())
-        if _with_user_as_definer(server, sql) != sql
-    ]
-    for schema, group in groupby(of_others, itemgetter(0)):
-        replacements = [with_drop_view(sql) for _, sql in group]
-        server.load(
-            context, replacements, what=f"definers of the views of {schema}", schema=schema, force=True
-        )
-    return bool(of_others)
-
-
-def _create_or_skip(context: EngineContext, server: Server, schema: str, view: str, sql: bytes) -> None:
-    """Create a single view. If the server rejects it, record it as skipped or lacking, with the reason."""
-    try:
-        server.load(context, [sql], what=f"view {schema}.{view}", schema=schema, short=True)
-    except RunFailed as error:
-        rejection = rejection_in(error)
-        is_skipped = server.omissions.allowed and server.omissions.lists_all_views
-        if is_skipped and rejection is None and not _is_missing_object(error):
-            raise
-        reason = rejection.reason if rejection else server_words(error)
-        *_, create = scan([sql])
-        text = create.data.decode(CODECS.get(create.dialect.charset, "utf-8"), "replace").strip()
-        remedy = f"{use(schema)}; {text}"
-        if is_skipped:
-            server.omissions.skip(SkippedObject(schema, "view", view, reason, remedy))
-        else:
-            report_lack(context, server, Lack(LackKind.OBJECT, f"view {view} in {schema}", reason, remedy))

@@ -55,7 +55,6 @@ from hasteward_sql.mysql.facts.quoting import identifier, qualified
 from hasteward_sql.mysql.restore.programs.activation import (
     Activation,
     activate,
-    complete_views,
     spare_changed_objects,
     try_definers_sql,
 )
@@ -65,6 +64,7 @@ from hasteward_sql.mysql.restore.programs.routine_grants import (
     read_routine_grants,
     restore_routine_grants,
 )
+from hasteward_sql.mysql.restore.programs.waiting_views import complete_views
 from hasteward_sql.mysql.restore.server.blockers import LockRetry, is_blocked
 from hasteward_sql.mysql.restore.server.cleanup import remove_leftovers, unfinished_hint
 from hasteward_sql.mysql.restore.server.parking import unpark
