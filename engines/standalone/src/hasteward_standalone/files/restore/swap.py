@@ -76,6 +76,7 @@ case $kept in '' | *[!0-9]*) echo 0 ;; *) echo $((kept - $(count "$1"))) ;; esac
 # The marker says "out" before the first old entry moves and "in" after the last one, so it tells where every
 # entry belongs. A move is a rename on one volume and is atomic. Prints what the user has to be told.
 # The live directory is incomplete meanwhile, so `move` only queues, and one mv serves many entries.
+# It has a single destination, so each directory in which only some entries are replaced takes its own.
 # shellcheck disable=SC2086  # $x and $c are lists of options
 _MOVES = r"""
 cd -- "$1" || exit 9
@@ -225,21 +226,37 @@ prepare() {
   done
 }
 enter() { # the directories above the listed paths must be writable, and no links
-  top=$(pwd -P) last=.
+  last=.
   while next_path; do
     p=./$p d=${p%/*}
     [ "$d" != "$last" ] && last=$d && [ "$d" != . ] || continue
     [ ! -d "$from/$d" ] || [ -w "$from/$d" ] || chmod u+w -- "$from/$d"
     until there "$d"; do d=${d%/*}; done
-    (cd -P -- "$d" && [ -w . ] && [ "$PWD" = "$top${d#.}" ]) ||
-      { printf '%s is not a writable directory\n' "$top${d#.}" >&2; return 1; }
+    up=$d
+    while [ "$up" != . ] && folder "$up"; do up=${up%/*}; done
+    [ "$up" = . ] && [ -w "$d" ] && [ -x "$d" ] ||
+      { printf '%s is not a writable directory\n' "$(pwd -P)${d#.}" >&2; return 1; }
   done <"$old/.hasteward-paths"
+}
+make_room() { # one mkdir makes the directories for all the entries that will move out
+  last=.
+  while next_path; do
+    p=./$p d=${p%/*}
+    [ "$d" != "$last" ] && there "$p" || continue
+    last=$d
+    queue "$old/$d"
+    ! full || dequeue mkdir -p -- || return
+  done <"$old/.hasteward-paths"
+  dequeue mkdir -p --
 }
 [ -e .hasteward-swap ] && exit 6
 folder "$from" || { echo "$from is gone" >&2; exit 3; }
 mkdir -m 700 -- "$old" || exit 3
 prepare || { wipe "$old"; exit 3; }
-[ ! -f "$old/.hasteward-paths" ] || enter || { wipe "$old"; exit 4; }
+if [ -f "$old/.hasteward-paths" ]; then
+  enter || { wipe "$old"; exit 4; }
+  make_room || { wipe "$old"; exit 3; }
+fi
 say out && { [ -z "$6" ] || store . "$6"; } && each move . "$old" && say in || { revert; exit 3; }
 # The directory gets its mode last. Until then, it must not show files that this mode hides.
 if [ -f "$from/.hasteward-own" ]; then
