@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import io
 import os
+import shutil
 import sqlite3
 import subprocess
 import sys
@@ -16,14 +17,14 @@ from typing import Any
 
 import pytest
 
-from hasteward.domain.errors import InvalidInput
+from hasteward.domain.errors import InvalidInput, RunFailed, Unproven
 from hasteward.domain.snapshots.listing import entries
 from hasteward.domain.snapshots.verdict import VerdictResult
 from hasteward_standalone.files.dump.sqlite_sizes import corrected_sizes
 
 from tests.engines.standalone.support import standalone_kit
 from tests.engines.standalone.support.files_kit import *  # noqa: F403  fixtures
-from tests.engines.standalone.support.files_kit import busybox, exported, texts, warned, write
+from tests.engines.standalone.support.files_kit import busybox, exported, texts, warned, with_tool, write
 
 NAME = "data/it's #1?"
 
@@ -231,6 +232,105 @@ def test_a_database_with_a_line_break_in_its_name_is_copied(streamed: Any, site:
         connection.execute("CREATE TABLE t (v)")
 
     assert (streamed.backup().sections, streamed.reporter.warnings()) == (2, [])
+
+
+ODD_NAMES = (
+    "-rf",
+    "a b",
+    "line\nbreak",
+    "back\\slash",
+    "'\"$(exit 1)`exit`",
+    "*",
+    "%41?mode=rw#é",
+    "1",
+    "x" * 200,
+)
+
+
+def create(path: Path, mode: str) -> None:
+    """Create a database whose only row is its own path."""
+    path.parent.mkdir(exist_ok=True)
+    with closing(sqlite3.connect(path, isolation_level=None)) as connection:
+        connection.executescript(f"PRAGMA journal_mode={mode}; CREATE TABLE t (v)")
+        connection.execute("INSERT INTO t VALUES (?)", (str(path),))
+
+
+@pytest.mark.parametrize("programs", [(), ("sqlite3",)], ids=["python", "sqlite3"])
+def test_among_many_databases_each_has_its_own_copy_or_its_own_error(
+    streamed: Any, site: Path, tmp_path: Path, programs: tuple[str, ...]
+) -> None:
+    streamed.via = far_away(tmp_path, *programs) if programs else streamed.via
+    names = [f"{mode}/{name}" for mode in ("WAL", "DELETE") for name in ODD_NAMES]
+    for name in names:
+        create(site / name, name.partition("/")[0])
+    write(site, {"DELETE/broken": "SQLite format 3\0".ljust(512, "x")})
+    before = set(site.rglob("*"))
+
+    assert streamed.backup().sections == 1 + len(names)
+
+    assert set(site.rglob("*")) == before
+    (warning,) = warned(streamed, "files.sqlite")
+    assert warning.startswith(f"{site}/DELETE/broken is not saved through SQLite")
+    assert "file is not a database" in warning
+    streamed.restore(into=str(tmp_path / "copy"))
+    assert [rows(tmp_path / "copy" / name) for name in names] == [[str(site / name)] for name in names]
+
+
+def test_a_database_that_sqlite3_cannot_open_is_not_saved_as_an_empty_one(
+    streamed: Any, site: Path, tmp_path: Path
+) -> None:
+    for name in ("first", "second"):
+        create(site / name, "DELETE")
+    streamed.via = far_away(tmp_path)
+    sqlite = shutil.which("sqlite3") or pytest.skip("sqlite3 is not installed")
+    script = f'#!/bin/sh\ncd "{site}"; mv second away; cd - >/dev/null; {sqlite} "$@"; status=$?\n'
+    (tmp_path / "busybox/sqlite3").write_text(f'{script}cd "{site}"; mv away second; exit $status\n')
+    (tmp_path / "busybox/sqlite3").chmod(0o755)
+
+    assert streamed.backup().sections == 2
+
+    (warning,) = warned(streamed, "files.sqlite")
+    assert warning.startswith(f"{site}/second is not saved through SQLite")
+    assert "unable to open database" in warning
+
+
+@pytest.mark.parametrize(
+    ("ending", "error"), [("exit 1", RunFailed), ("echo", Unproven)], ids=["fails", "longer"]
+)
+def test_a_stream_of_copies_that_ends_badly_fails_the_backup(
+    streamed: Any, site: Path, tmp_path: Path, ending: str, error: type[Exception]
+) -> None:
+    for name in ("first", "second"):
+        create(site / name, "DELETE")
+    streamed.via = with_tool(tmp_path, "cat", f'[ "$*" != "-- 1 2" ] || {{ cat "$@"; {ending}; exit; }}')
+
+    with pytest.raises(error, match="the copy of"):
+        streamed.backup()
+
+    assert not streamed.repository.snapshots()
+
+
+@pytest.mark.skipif(os.getuid() != 0, reason="other owners need root")
+def test_a_copy_changes_nothing_but_the_content(either: Any, site: Path, app: sqlite3.Connection) -> None:
+    create(site / "other.db", "DELETE")
+    os.chown(site / "other.db", 65534, 65533)
+    (site / "other.db").chmod(0o440)
+    os.link(site / "other.db", site / "link.db")
+    paths = (site / NAME, site / "other.db", site / "data")
+    for path in paths:
+        os.utime(path, ns=(0, 1_700_000_000_123_456_789))
+
+    def statuses() -> list[tuple[int, ...]]:
+        return [(s.st_mode, s.st_uid, s.st_gid, s.st_nlink, s.st_mtime_ns) for s in map(Path.stat, paths)]
+
+    before = statuses()
+    assert either.gaps() == {}
+    app.close()
+
+    either.restore()
+
+    assert statuses() == before
+    assert rows(site / NAME) == ["saved"]
 
 
 def test_a_file_that_is_only_named_like_a_journal_is_data(streamed: Any, site: Path) -> None:

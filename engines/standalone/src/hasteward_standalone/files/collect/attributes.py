@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 
 from hasteward import EngineContext, HostRef, Place, capture
-from hasteward_standalone.files.collect.host_path import host_path
+from hasteward_standalone.files.collect.host_path import host_folder
 from hasteward_standalone.files.collect.scripts import reading_argv
 from hasteward_standalone.files.collect.shell import PREFIX
 
@@ -36,7 +36,7 @@ def files_with_attributes(context: EngineContext, where: Place, folder: str) -> 
     """
     answer = capture(context, where, reading_argv(_RUN, "python3", _PYTHON, folder))
     # A volume's parent directory is not the same on the host, so the directory is named by its entry ".".
-    if answer.exit_status != 0 and (path := host_path(context, where, f"{folder}/.")):
+    if answer.exit_status != 0 and (path := host_folder(context, where, folder)):
         answer = capture(context, HostRef(), reading_argv(_RUN, sys.executable, _PYTHON, path))
     if answer.exit_status != 0:
         return None

@@ -7,13 +7,22 @@ have SQLite databases twice: as they were read, and as the consistent copy that 
 from __future__ import annotations
 
 import io
+import posixpath
 import tarfile
 from collections import deque
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from pathlib import PurePosixPath
 
-from hasteward import InvalidInput, RestoreSource, Section, SectionBytes, TreeSource, Unproven
+from hasteward import (
+    InvalidInput,
+    RestoreSource,
+    Section,
+    SectionBytes,
+    Suggestion,
+    TreeSource,
+    Unproven,
+    some_of,
+)
 from hasteward_standalone.resources import folder_name
 
 #: the kinds of sections
@@ -23,6 +32,8 @@ EMPTY = "empty"
 #: the key of the catalog for some of the pipes and devices in each directory of a tree
 DEVICES = "devices"
 _CHUNK_BYTES = 256 * 1024
+#: restic reads about as much in the time that it takes to start
+_BYTES_PER_START = 32 * 1024 * 1024
 #: pax headers that would override the name or the size of a renamed or expanded entry
 _REWRITTEN = ("path", "linkpath", "size", "hdrcharset", "GNU.sparse")
 Chunks = Iterable[bytes | memoryview]
@@ -91,36 +102,47 @@ class DirectoryBackup:
         return self.source.read([self._sections[name].key for name in names])
 
     def read(self, names: Collection[str]) -> Iterator[tuple[str, Chunks]]:
-        """Yield each named directory or SQLite copy with its bytes. A directory comes as a tar."""
+        """Yield each named directory or SQLite copy with its bytes. A directory comes as a tar.
+
+        Each copy comes after its directory.
+        """
         if self.tree is None:
             yield from ((folder_name(section.name), chunks) for section, chunks in self.sections(names))
             return
         for name in names:
-            place = PurePosixPath(self.place(name))
-            # Read the parent of a directory, so that the tar has an entry for the directory itself.
-            with self.tree.read_path(str(place if name in self.copies else place.parent)) as chunks:
-                yield name, chunks
+            if name not in self.copies:
+                # Read the parent, so that the tar has an entry for the directory itself.
+                with self.tree.read_path(posixpath.dirname(self.place(name))) as chunks:
+                    yield name, chunks
+        yield from self._read_copies(self.tree, [name for name in names if name in self.copies])
+
+    def _read_copies(self, tree: TreeSource, names: Sequence[str]) -> Iterator[tuple[str, Chunks]]:
+        """Yield copies from a tar of the folder that has them all, unless much else is in that."""
+        if not names:
+            return
+        waiting = {self.place(name): name for name in names}
+        above = posixpath.commonpath(waiting)
+        passed_over = (name for name in self.copies if self.place(name) not in waiting)
+        waste = sum(self.copies[name] for name in passed_over if self.place(name).startswith(f"{above}/"))
+        if waste >= (len(names) - 1) * _BYTES_PER_START:
+            for place, name in waiting.items():
+                with tree.read_path(place) as chunks:
+                    yield name, chunks
+            return
+        with tree.read_path(above) as chunks:
+            for entry in _entries(above, above.lstrip("/"), chunks):
+                if name := waiting.pop(f"{above}/{entry.path}", ""):
+                    yield name, entry.content
+        if waiting:
+            raise Unproven(
+                f"the snapshot lacks the copy of {some_of(list(waiting.values()))}",
+                hint=Suggestion("get backups") + "   # select another snapshot",
+                code="proof.tree",
+            )
 
     def entries(self, folder: str, chunks: Chunks) -> Iterator[TarEntry]:
-        """Yield the entries in the tar of `folder`. Read each entry's content before requesting the next.
-
-        `chunks` are read to their end, also after a tar error, because that verifies their digest.
-        """
-        root = self.place(folder).lstrip("/") if self.tree else "."
-        stream = _Stream(iter(chunks))
-        try:
-            with tarfile.open(fileobj=stream, mode="r|", bufsize=_CHUNK_BYTES, encoding="utf-8") as tar:
-                while (header := tar.next()) is not None:
-                    tar.members.clear()  # type: ignore[attr-defined]  # it would keep every header
-                    path = _relative_to(root, header.name)
-                    if path is not None:
-                        yield TarEntry(
-                            path, _relative_to(root, header.linkname) or "", header, _content(tar, header)
-                        )
-        except tarfile.TarError as error:
-            stream.drain()
-            raise Unproven(f"the tar of {folder} cannot be read: {error}", code="proof.section") from error
-        stream.drain()
+        """Yield the entries in the tar of `folder`. Read each entry's content before requesting the next."""
+        return _entries(folder, self.place(folder).lstrip("/") if self.tree else ".", chunks)
 
     def repacked(
         self,
@@ -164,6 +186,27 @@ class DirectoryBackup:
             # Nothing was wanted, so the top directory has not been written yet.
             yield from packed(pending_parents[0])
         yield END_OF_TAR
+
+
+def _entries(folder: str, root: str, chunks: Chunks) -> Iterator[TarEntry]:
+    """Yield the entries of a tar that are at or below `root`, which is its name for `folder`.
+
+    `chunks` are read to their end, also after a tar error, because that verifies their digest.
+    """
+    stream = _Stream(iter(chunks))
+    try:
+        with tarfile.open(fileobj=stream, mode="r|", bufsize=_CHUNK_BYTES, encoding="utf-8") as tar:
+            while (header := tar.next()) is not None:
+                tar.members.clear()  # type: ignore[attr-defined]  # it would keep every header
+                path = _relative_to(root, header.name)
+                if path is not None:
+                    yield TarEntry(
+                        path, _relative_to(root, header.linkname) or "", header, _content(tar, header)
+                    )
+    except tarfile.TarError as error:
+        stream.drain()
+        raise Unproven(f"the tar of {folder} cannot be read: {error}", code="proof.section") from error
+    stream.drain()
 
 
 def _relative_to(root: str, name: str) -> str | None:

@@ -116,10 +116,15 @@ def filter_paths(
         )
 
 
+def fed_lines(texts: Iterable[str]) -> str:
+    """Return a `feed` from which each call of `next_path` takes one of the `texts`."""
+    lines = (re.sub(r"[\x00-\x1f\\]", lambda match: f"\\0{ord(match[0]):03o}", text) for text in texts)
+    return as_fed("\n".join(lines))
+
+
 def feed_paths(context: EngineContext, where: Place, script: str, paths: Iterable[str]) -> Captured:
     """Run a read-only script that takes any number of `paths` from its input, with `next_path`."""
-    lines = (re.sub(r"[\x00-\x1f\\]", lambda match: f"\\0{ord(match[0]):03o}", path) for path in paths)
-    return capture(context, where, reading_argv(NEXT_PATH + script), feed=as_fed("\n".join(lines)))
+    return capture(context, where, reading_argv(NEXT_PATH + script), feed=fed_lines(paths))
 
 
 def ask_about_paths(context: EngineContext, where: Place, code: str, paths: Sequence[str]) -> list[str]:

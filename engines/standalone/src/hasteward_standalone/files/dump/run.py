@@ -11,6 +11,7 @@ from array import array
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
+from itertools import compress
 from math import floor
 from pathlib import Path
 from typing import Any
@@ -37,7 +38,6 @@ from hasteward import (
     Suggestion,
     TreeSink,
     Warned,
-    download,
     end_orphans,
     rounded_size,
     scratch_folder,
@@ -48,7 +48,7 @@ from hasteward_standalone.facts.patterns import Patterns, escaped
 from hasteward_standalone.files.collect import sqlite
 from hasteward_standalone.files.collect.acl import acl_owners
 from hasteward_standalone.files.collect.backup import EMPTY, FILES, SQLITE
-from hasteward_standalone.files.collect.host_path import host_path
+from hasteward_standalone.files.collect.host_path import host_paths
 from hasteward_standalone.files.collect.listing import FileStatus, Finder, local_files
 from hasteward_standalone.files.collect.mounts import LOST_AND_FOUND, DirectoryParts, find_parts
 from hasteward_standalone.files.collect.outline import Outline, live_servers, moved_folders, read_outline
@@ -59,10 +59,11 @@ from hasteward_standalone.files.collect.shell import (
     OLD_PREFIX,
     PREFIX,
     RECORD,
-    filter_paths,
+    ask_about_paths,
     measure,
     printable_name,
 )
+from hasteward_standalone.files.collect.sqlite_copies import Copier
 from hasteward_standalone.files.collect.tar import GNU, PLAIN, READ, Tar, find_tar, needs_gnu_tar
 from hasteward_standalone.files.collect.tar_index import TarIndex
 from hasteward_standalone.files.collect.traces import read_traces
@@ -92,8 +93,6 @@ _OWN_NAMES = (
     f"{LOCK_PREFIX}*",
     *(f"{start}*[0-9]T[0-9]*Z*" for start in (OLD_PREFIX, NEW_PREFIX)),
 )
-#: saves a copy of a database, given its name, a place and its path there; returns the length
-_Copy = Callable[[str, Place, str], int]
 
 
 @dataclass(slots=True)
@@ -425,6 +424,19 @@ def _plan(cluster: ClusterRef, where: Place, folders: Sequence[_Folder], exclude
     return Plan(f"save files of {cluster} in {where}", tuple(steps), (), tuple(notes))
 
 
+@contextlib.contextmanager
+def _scratch_file(scratch: str, name: str) -> Iterator[Callable[[bytes], object]]:
+    """Open the file for the copy of the SQLite database `name`, below the local folder `scratch`."""
+    file = Path(scratch + name)
+    try:
+        file.parent.mkdir(parents=True, exist_ok=True)
+        with file.open("wb") as opened:
+            yield opened.write
+    except OSError as error:
+        file.unlink(missing_ok=True)
+        raise RunFailed(f"{error.strerror} (TMPDIR)", code="dump.failed") from error
+
+
 class _BackupPass:
     """One attempt to save the directories. It is repeated once if files were moved or rewritten meanwhile."""
 
@@ -505,9 +517,8 @@ class _BackupPass:
                 made = stack.enter_context(scratch_folder(self._context, "", 0, as_root=True))
                 scratch = os.path.realpath(made.folder)
             for folder in self._folders:
-                self._copy_databases(
-                    folder, lambda name, *_: self._copy_to(Path(scratch + name), name, algorithm)
-                )
+                copier = Copier(self._context, algorithm, partial(_scratch_file, scratch), can_overwrite=True)
+                self._copy_databases(folder, copier)
                 logs = (f"{real[folder.name]}/{path}" for path in folder.excluded_logs(self._copies))
                 exclude += [f"!{escaped(log)}" for log in logs]
             copies = {name: scratch + name for name in self._copies}
@@ -579,25 +590,6 @@ class _BackupPass:
             return None
         return self._comparison.measure(folder.parts, folder.exclude, tar=tar, used=self._used)
 
-    def _copy_to(self, file: Path, name: str, algorithm: Algorithm) -> int:
-        """Write a consistent copy of the SQLite database `name` to the local `file`; return its length."""
-        header = sqlite.Header()
-        try:
-            file.parent.mkdir(parents=True, exist_ok=True)
-            with file.open("wb") as opened:
-
-                def write(data: bytes | memoryview) -> None:
-                    opened.write(data)
-                    header.write(data)
-
-                argv = sqlite.copy_command(self._where, name)
-                proof = download(self._context, self._where, argv, write, what=name, algorithm=algorithm)
-        except OSError as error:
-            file.unlink(missing_ok=True)
-            raise RunFailed(f"{error.strerror} (TMPDIR)", code="dump.failed") from error
-        self._used[name] = proof.length - header.free_bytes
-        return proof.length
-
     def as_stream(self, writer: SectionWriter, tar: Tar) -> DumpProof:
         """Write a tar of each directory, followed by consistent copies of its SQLite databases."""
         context = self._context
@@ -614,14 +606,7 @@ class _BackupPass:
             if path.endswith(SIDECARS):
                 like_sidecars[folder][path] = size
 
-        def copy(name: str, place: Place, path: str) -> int:
-            """Write a consistent copy of a SQLite database as the section `name`, and return its length."""
-            header = sqlite.Header()
-            writer.stream(SQLITE, name, place, sqlite.copy_command(place, path), watch=header.write)
-            length = writer.sections[-1].length
-            self._used[name] = length - header.free_bytes
-            return length
-
+        section = partial(writer.range, SQLITE, pod=where)
         self._changes.begin()
         for folder in self._folders:
             argv = ["sh", "-c", READ, "sh", folder.name, *tar.create(special=folder.name in special)]
@@ -636,7 +621,7 @@ class _BackupPass:
             folder.outline.owners |= index.owners
             paths = tar.changed(stderr)
             changed += [f"{folder.name}/{path}" for path in paths if not folder.exclude.matches(path)]
-            self._copy_databases(folder, copy, torn=lambda: writer.torn)
+            self._copy_databases(folder, Copier(context, tar.algorithm, section, can_overwrite=False))
         # Only now, because a file may move from a later directory to an earlier one.
         for folder in self._folders:
             self._list_again(folder, tar, like_sidecars[folder.name])
@@ -649,44 +634,25 @@ class _BackupPass:
         catalog |= {"tar": GNU if tar.gnu else PLAIN, "special": special}
         return DumpProof(str(where), "", writer.sections, catalog)
 
-    def _copy_databases(self, folder: _Folder, copy: _Copy, torn: Callable[[], bool] = lambda: False) -> None:
+    def _copy_databases(self, folder: _Folder, copier: Copier) -> None:
         """Save a consistent copy of each SQLite database in `folder`, or record why that has failed.
 
-        `copy` stores one database and returns its length. If it fails (``dump.failed``), the backup goes on,
-        because the database is still saved as a plain file. That is impossible if `torn` says that a partial
-        copy is already in the stream. Then, as for any other error, the failure is raised.
+        After such a failure the backup goes on, because the database is still saved as a plain file.
         """
-        for name in (f"{folder.name}/{path}" for path in folder.databases):
-            try:
-                if name != printable_name(name):
-                    raise RunFailed("its name is not UTF-8", code="dump.failed")
-                self._copies[name] = self._copy_with_fallback(name, copy, torn)
-            except RunFailed as error:
-                if error.code != "dump.failed" or torn():
-                    raise
-                # a temporary database may have been deleted since it was found
-                if any(filter_paths(self._context, self._where, '[ -e "$p" ]', "/", [name])):
-                    self._copy_failures[name] = error.program_stderr or error.message
-            else:
-                self._context.reporter.emit(
-                    StepDone("dump", f"{name} is copied through SQLite", routine=True)
-                )
-
-    def _copy_with_fallback(self, name: str, copy: _Copy, torn: Callable[[], bool]) -> int:
-        """Copy a SQLite database and return the length. If that fails in a container, retry from its host.
-
-        A container may lack SQLite or a temporary directory, while this machine reaches its volume. There is
-        no retry if `torn` says that a partial copy is already in the stream.
-        """
-        try:
-            return copy(name, self._where, name)
-        except RunFailed as error:
-            can_retry = error.code == "dump.failed" and not torn() and not is_here(self._where)
-            if not can_retry:
-                raise
-            if path := host_path(self._context, self._where, name):
-                return copy(name, HostRef(), path)
-            raise
+        context = self._context
+        names = [f"{folder.name}/{path}" for path in folder.databases]
+        copier.copy(self._where, {name: name for name in names if name == printable_name(name)})
+        if not is_here(self._where):
+            # A container may lack SQLite or a temporary directory, while this machine reaches its volume.
+            copier.copy(HostRef(), host_paths(context, self._where, list(copier.failures)))
+        for name, copy in copier.copies.items():
+            self._copies[name] = copy.length
+            self._used[name] = copy.used
+            context.reporter.emit(StepDone("dump", f"{name} is copied through SQLite", routine=True))
+        # A temporary database may have been deleted since it was found.
+        failed = [name for name in names if name not in copier.copies]
+        for name in compress(failed, ask_about_paths(context, self._where, '[ -e "$p" ] && echo', failed)):
+            self._copy_failures[name] = copier.failures.get(name, "its name is not UTF-8")
 
     def _conclude(
         self, changed: Sequence[str], list_saved: Callable[[], Iterable[int]], *, while_read: bool

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from hasteward import EngineContext, HostRef, Place, Refused, some_of
 from hasteward_standalone.collect.location import is_here
-from hasteward_standalone.files.collect.host_path import host_path
+from hasteward_standalone.files.collect.host_path import host_folder
 from hasteward_standalone.files.collect.shell import PREFIX, printable_name, script_output
 from hasteward_standalone.files.plan.scope import SIDECARS
 
@@ -77,7 +77,7 @@ def files_open_for_writing(
 
     A container sees only its own processes, so its volume is also looked at from this machine, if possible.
     """
-    on_host = None if is_here(where) else host_path(context, where, f"{folder}/.")
+    on_host = None if is_here(where) else host_folder(context, where, folder)
     lines = script_output(context, HostRef(), _WRITERS, on_host) if on_host else ""
     found = list(_parse(lines, folder, is_replaced))
     seen = {file.path for file in found}

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
+from itertools import groupby
 from pathlib import Path, PurePosixPath
 
 from hasteward import (
@@ -20,7 +22,7 @@ from hasteward import (
 )
 from hasteward_standalone.collect.location import is_here
 from hasteward_standalone.facts.patterns import Patterns
-from hasteward_standalone.files.collect.backup import Chunks, DirectoryBackup, TarEntry
+from hasteward_standalone.files.collect.backup import FILES, Chunks, DirectoryBackup, TarEntry
 from hasteward_standalone.files.collect.listing import Finder
 from hasteward_standalone.files.collect.mounts import DirectoryParts
 from hasteward_standalone.files.collect.scripts import changing_argv
@@ -47,6 +49,7 @@ from hasteward_standalone.files.plan.scope import (
     swap_scope,
     with_sidecar_names,
 )
+from hasteward_standalone.files.restore.database_copies import CLEAR, OVERWRITE, ExtractedDatabases
 from hasteward_standalone.files.restore.ownership import Ownership, renumber_entry, renumber_files
 from hasteward_standalone.files.restore.privacy import Closing
 from hasteward_standalone.files.restore.swap import limit_swap
@@ -65,39 +68,22 @@ mkdir -m 700 -- "$n" && cd -- "$n" || exit
 g::-
 o::-' --no-recursion -cf - . | tar --acls -xpf - 2>/dev/null
 tar "$@" --numeric-owner -xpf - && exec cat >/dev/null"""
-#: Arguments: a closed folder, the name of the directory in it, its destination, and those of chmod, if any.
-_TAKE = """closed=$1 from=$1/$2 to=$3
+#: Arguments: a closed folder, the directory in it, its destination, and those of chmod, if any.
+_TAKE = """closed=$1 from=$2 to=$3
 shift 3
 [ $# = 0 ] || [ ! -d "$from" ] || chmod "$@" "$from" || exit
 if [ -d "$from" ]; then mv -- "$from" "$to"; else mkdir -- "$to"; fi || exit
 [ ! -e "$closed" ] || rmdir -- "$closed"
 """
-#: for scripts: runs a command while $1, which may have been saved read-only, can be written
-_OPENED = """opened() {
-  if [ -w "$1" ]; then shift; "$@"; return; fi
-  chmod u+w -- "$1" && (trap 'exit 143' TERM; shift; "$@") && chmod u-w -- "$1"
-}
-"""
-#: Replaces the content of the database $2 in the folder $1 with its copy; owner, mode and times stay. It is
-#: passed over if it was deleted or became a link before it was saved.
-_DATABASE = (
-    _OPENED
-    + r"""cd -P -- "$1" && top=$PWD && f=./$2 && d=${f%/*} || exit
-[ -f "$f" ] && [ ! -L "$f" ] && (cd -P -- "$d" && [ "$PWD" = "$top${d#.}" ]) || exec cat >/dev/null
-t=.hasteward-time
-fill() { cat >"$f"; }
-touch -r "$d" $t.d && touch -r "$f" $t.f && opened "$f" fill &&
-  opened "$d" rm -f -- "$f-wal" "$f-shm" "$f-journal" && touch -r $t.f "$f" && touch -r $t.d "$d" &&
-  rm $t.f $t.d
-"""
-)
 #: Deletes the paths on its input from the folder $1. Only read-only directories take a program each.
 _DROP = (
     WIPE
     + NEXT_PATH
     + QUEUE
-    + _OPENED
-    + """drop() { rm -rf -- "$@" 2>/dev/null || for e; do wipe "$e" || return; done; }
+    + """opened() { # runs a command while $1, which was saved read-only, can be written
+  chmod u+w -- "$1" && (trap 'exit 143' TERM; shift; "$@") && chmod u-w -- "$1"
+}
+drop() { rm -rf -- "$@" 2>/dev/null || for e; do wipe "$e" || return; done; }
 unmounted "$1" || exit
 while next_path; do
   p=$1/$p
@@ -176,24 +162,53 @@ class Stage:
 
         Each extracted SQLite database is then overwritten with its consistent copy from the backup.
         """
-        by_folder = {target.folder: target for target in targets}
-        databases = {}  # by saved path: the staging folder, and the path in it
+        by_restic = bool(self.saved.tree) and is_here(self.where)
+        by_tar = {} if by_restic else {target.folder: target for target in targets}
+        target_of = {target.folder: target for target in targets}
+        into = {}
         for target in targets:
-            for path in self.saved.databases(target.folder):
-                if target.wanted.includes(path):
-                    databases[f"{target.folder}/{path}"] = (f"{target.path}/{self.name}", path)
-        checks = []
-        if self.saved.tree and is_here(self.where):
-            checks = [self._extract_with_restic(by_folder.pop(target.folder)) for target in targets]
-        for name, chunks, digest in self._uploads([*by_folder, *databases], by_folder):
+            databases = list(filter(target.wanted.includes, self.saved.databases(target.folder)))
+            target_of |= {f"{target.folder}/{path}": target for path in databases}
+            into[target.folder] = f"{target.path}/{self.name}"
+            if by_restic or databases or target.path in self.closings:
+                name = PurePosixPath(self.saved.place(target.folder)).name if by_restic else "files"
+                into[target.folder] = f"{target.path}/{self._closed_folder}/{name}"
+        copies = [name for name in target_of if name not in into]
+        checks = [self._extract_with_restic(target) for target in targets if by_restic]
+        uploads = self._uploads([*by_tar, *copies], by_tar)
+        for (folder, is_tar), group in groupby(uploads, lambda it: (target_of[it[0]].folder, it[0] in into)):
             self.context.check_lease()
-            if name in databases:
-                argv = changing_argv(_DATABASE, *databases[name])
-                length = self._upload(argv, chunks, f"the files of {name}", digest)
+            if is_tar:
+                for _, chunks, digest in group:
+                    checks.append(
+                        _verified(folder, self._extract_with_tar(folder, into[folder], chunks, digest))
+                    )
             else:
-                length = self._extract_with_tar(by_folder[name], chunks, digest)
-            checks.append(ChecksumMatch(f"{name}: {rounded_size(length)}, digest verified"))
+                own = [name for name in copies if target_of[name].folder == folder]
+                checks += self._write_copies(folder, into[folder], own, group)
+        for target in targets:
+            if self._is_closed(into[target.folder]):
+                self._take(target, into[target.folder])
         return checks
+
+    def _is_closed(self, into: str) -> bool:
+        """Return whether files that are extracted `into` this folder are not yet in the staging folder."""
+        return PurePosixPath(into).parent.name == self._closed_folder
+
+    def _write_copies(
+        self, folder: str, into: str, names: Sequence[str], uploads: Iterable[tuple[str, Chunks, str]]
+    ) -> list[str]:
+        """Overwrite the databases `names`, which were extracted `into` a closed folder, with their copies."""
+        paths = {name: name.removeprefix(f"{folder}/") for name in names}
+        extracted = ExtractedDatabases.read(self.context, self.where, into, paths.values())
+        copies = ((paths[name], self.saved.copies[name], chunks) for name, chunks, _ in uploads)
+        what = f"the SQLite databases of {folder}"
+        if extracted.statuses:
+            self._upload(changing_argv(CLEAR, into), [path_lines(extracted.statuses)], what)
+            self._upload(["sh", "-c", OVERWRITE, "sh", into], extracted.tar(copies), what)
+        else:
+            deque(extracted.tar(copies), maxlen=0)  # A stream of sections has to be read in order.
+        return [_verified(name, self.saved.copies[name]) for name in names]
 
     def _uploads(
         self, names: Sequence[str], targets: Mapping[str, DirectoryTarget]
@@ -201,8 +216,8 @@ class Stage:
         """Yield the name, the bytes to upload and the digest of each directory or SQLite copy.
 
         `targets` has the directories among `names`. A restic tree, or a selection of files, is repacked into
-        a new tar. The digest is the manifest's if the stored bytes are sent unchanged and the destination has
-        the same algorithm. Otherwise it is "", and the upload computes it.
+        a new tar. The digest is the manifest's if a stored tar is sent unchanged and the destination has the
+        same algorithm. Otherwise it is "": the bytes are checked as they are read, and again by the upload.
         """
         changes_headers = self.ownership.new_ids or self._loses_attributes
         if self.saved.tree or changes_headers or any(target.wanted.include for target in targets.values()):
@@ -219,7 +234,7 @@ class Stage:
                 )
             return
         for section, stored in self.saved.sections(names):
-            if self.tar.algorithm == section.algorithm:
+            if section.kind == FILES and self.tar.algorithm == section.algorithm:
                 yield folder_name(section.name), stored.fed(), section.fed_digest
             else:
                 yield folder_name(section.name), stored, ""
@@ -236,29 +251,21 @@ class Stage:
         if self.lost and self._loses_attributes and not target.wanted.exclude.matches(entry.path):
             self.lost.note(target.path, entry)
 
-    def _extract_with_tar(self, target: DirectoryTarget, chunks: Chunks, digest: str) -> int:
-        """Extract a directory into its staging folder, and return the length of its tar."""
-        is_closed = target.path in self.closings
-        into = f"{target.path}/{self.name}"
-        if is_closed:
-            self._run(["mkdir", "-m", "700", "--", f"{target.path}/{self._closed_folder}"])
-            into = f"{target.path}/{self._closed_folder}/files"
+    def _extract_with_tar(self, folder: str, into: str, chunks: Chunks, digest: str) -> int:
+        """Extract a directory `into` a new folder, and return the length of its tar."""
+        if self._is_closed(into):
+            self._run(["mkdir", "-m", "700", "--", parent(into)])
         argv = ["sh", "-c", _EXTRACT, "sh", into, *self.tar.extract]
-        length = self._upload(argv, chunks, f"the files of {target.folder}", digest)
-        if is_closed:
-            self._take(target, "files")
-        return length
+        return self._upload(argv, chunks, f"the files of {folder}", digest)
 
-    def _take(self, target: DirectoryTarget, name: str) -> None:
-        """Make the directory `name` in the closed folder the staging folder, with its final mode."""
+    def _take(self, target: DirectoryTarget, extracted: str) -> None:
+        """Make the directory `extracted` in the closed folder the staging folder, with its final mode."""
         closing = self.closings.get(target.path)
-        paths = (f"{target.path}/{self._closed_folder}", name, f"{target.path}/{self.name}")
+        paths = (parent(extracted), extracted, f"{target.path}/{self.name}")
         self._run(changing_argv(_TAKE, *paths, *(closing.arguments if closing else ())))
 
     def _extract_with_restic(self, target: DirectoryTarget) -> str:
-        """Let restic restore a local directory into its staging folder; return a line on what was
-        verified.
-        """
+        """Let restic restore a local directory into the closed folder; return a line on what was verified."""
         assert self.saved.tree  # noqa: S101  for the type checker
         self.context.check_lease()
         place = self.saved.place(target.folder)
@@ -266,7 +273,6 @@ class Stage:
         self.saved.tree.restore_path(place, into, include=target.wanted.extracted.for_restic())
         # restic's folder is still closed to other users, so none of them can put a link in the way
         renumber_files(Path(into, PurePosixPath(place).name), self.ownership.ids_for(target.path))
-        self._take(target, PurePosixPath(place).name)
         return ChecksumMatch(f"{target.folder}: every piece of every file verified by restic")
 
     def arrange(self, targets: Sequence[DirectoryTarget], include: Sequence[str]) -> list[StagedDirectory]:
@@ -395,6 +401,10 @@ class Stage:
         """Run a command on the staged files. Raise RunFailed if it fails."""
         failure = f"the files could not be prepared in {self.where}"
         run_restore_command(self.context, self.where, argv, failure, "no live file was changed")
+
+
+def _verified(name: str, length: int) -> str:
+    return ChecksumMatch(f"{name}: {rounded_size(length)}, digest verified")
 
 
 def _matches_any(pattern: str, paths_by_folder: Mapping[str, Collection[str]]) -> bool:
