@@ -1,56 +1,77 @@
-"""Decides which earlier steps of a load each step must wait for. Pure.
+"""Decides which steps of a load wait for which, and which start first. Pure.
 
-Steps that lock the same table keep the order of the dump, and all others may run side by side. So the result
-is that of a single session, and the sessions of a load cannot deadlock each other.
+Steps that lock the same table run one after another, and all others may run side by side. So the result is
+that of a single session, and the sessions of a load cannot deadlock each other.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
+from collections.abc import Sequence
 from collections.abc import Set as AbstractSet
 from dataclasses import dataclass
 
 
 @dataclass(frozen=True, slots=True)
 class Locks:
-    """The tables that a step needs for itself, and those that it can share with other steps."""
+    """The tables that a step needs for itself, and those that it can share with other steps.
+
+    A step `can_be_last` if no other step needs what it creates.
+    """
 
     exclusive: AbstractSet[bytes] = frozenset()
     shared: AbstractSet[bytes] = frozenset()
+    can_be_last: bool = False
 
 
-class LoadOrder:
-    """Takes the steps of a load in the order of the dump, and numbers them from 0."""
+@dataclass(frozen=True, slots=True)
+class Demand:
+    """What a step needs: its locks, and time for its estimated `work`."""
 
-    def __init__(self) -> None:
-        self._count = 0
-        #: the last step whose locks are unknown
-        self._barrier: int | None = None
-        #: since the barrier: the last step that had each table for itself, and the steps that share it since
-        self._holders: dict[bytes, int] = {}
-        self._sharers: dict[bytes, list[int]] = defaultdict(list)
+    locks: Locks
+    work: int
 
-    def add(self, locks: Locks | None) -> set[int]:
-        """Add the next step, and return the numbers of the steps that must end before it starts.
 
-        A step whose `locks` are unknown (None) runs alone, after all earlier steps and before all later.
-        """
-        step = self._count
-        self._count += 1
-        if locks is None:
-            earlier = set(range(self._barrier or 0, step))
-            self._barrier = step
-            self._holders.clear()
-            self._sharers.clear()
-            return earlier
+@dataclass(frozen=True, slots=True)
+class Turn:
+    """The number of a `step`, and those of the steps that must end before it starts.
 
-        earlier = set() if self._barrier is None else {self._barrier}
-        for table in locks.exclusive | locks.shared:
-            if table in self._holders:
-                earlier.add(self._holders[table])
+    `chain` is the work of the longest chain of steps that begins with it, each waiting for the one before.
+    """
+
+    step: int
+    after: AbstractSet[int]
+    chain: int
+
+
+def schedule(demands: Sequence[Demand]) -> list[Turn]:
+    """Return a turn for each step, the longest chain first. Each comes after those that it waits for.
+
+    The steps are numbered from 0, in the order of the dump. Those that collide keep that order, unless one
+    can be last: the foreign keys of a table use only one core, so they come early, while other tables have
+    work for the other cores. The indexes that remain for the end can all be built at once.
+    """
+    order = sorted(range(len(demands)), key=lambda step: demands[step].locks.can_be_last)
+    awaited = _awaited({step: demands[step].locks for step in order})
+    chains = [demand.work for demand in demands]
+    for step in reversed(order):
+        for earlier in awaited[step]:
+            chains[earlier] = max(chains[earlier], demands[earlier].work + chains[step])
+    longest_first = sorted(order, key=lambda step: -chains[step])
+    return [Turn(step, awaited[step], chains[step]) for step in longest_first]
+
+
+def _awaited(steps: dict[int, Locks]) -> dict[int, set[int]]:
+    """Return for each of the ordered `steps` the last steps before it whose locks collide with its own."""
+    # For each table: the last step that had it for itself, and the steps that share it since.
+    holders: dict[bytes, int] = {}
+    sharers: dict[bytes, list[int]] = defaultdict(list)
+    awaited = {}
+    for step, locks in steps.items():
+        awaited[step] = {holders[table] for table in locks.exclusive | locks.shared if table in holders}
         for table in locks.exclusive:
-            earlier.update(self._sharers.pop(table, ()))
-            self._holders[table] = step
+            awaited[step].update(sharers.pop(table, ()))
+            holders[table] = step
         for table in locks.shared - locks.exclusive:
-            self._sharers[table].append(step)
-        return earlier
+            sharers[table].append(step)
+    return awaited

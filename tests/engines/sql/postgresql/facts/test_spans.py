@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hasteward_sql.load_order import LoadOrder
+from hasteward_sql.load_order import Demand, Locks, schedule
 from hasteward_sql.postgresql.facts.load_steps import LockFinder, load_steps
 from hasteward_sql.postgresql.facts.spans import Span, SpanKind, SpanRecorder, parse_spans
 
@@ -81,54 +81,63 @@ def test_defaults_and_the_servers_own_functions_do_not_keep_rows_in_order() -> N
     assert kinds(table + SMALL + SMALL) == "tables"
 
 
-def waits(*statements: bytes) -> list[tuple[str, list[int]]]:
-    """The steps after the rows, numbered from 1, each with the earlier steps that it waits for."""
+def locks_of(*statements: bytes) -> list[tuple[str, Locks | None]]:
+    """The steps after the rows, each with its kind."""
     dump = HEAD + TABLES + SMALL + LARGE + ROWS + b"".join(statements) + END
-    finder, order, offset, steps = LockFinder(), LoadOrder(), 0, []
+    without_locks = {SpanKind.ROWS, SpanKind.SETTINGS, SpanKind.VALID, SpanKind.END}
+    finder, offset, steps = LockFinder(), 0, []
     for step in load_steps(spans_of(dump)):
         text = dump[offset : offset + step.length]
         offset += step.length
-        if step.kind is SpanKind.ROWS:
-            order.add(None)
-        elif offset > dump.index(ROWS) and step.kind not in {SpanKind.SETTINGS, SpanKind.VALID, SpanKind.END}:
-            steps.append((str(step.kind), sorted(order.add(finder.locks(step.kind, text)) - {0})))
+        if offset > dump.index(ROWS) and step.kind not in without_locks:
+            steps.append((str(step.kind), finder.locks(step.kind, text)))
     return steps
 
 
-def test_an_index_waits_for_the_keys_of_its_table_and_a_foreign_key_for_both_tables() -> None:
+def waits(*statements: bytes) -> list[tuple[str, list[int]]]:
+    """The steps after the rows, numbered from 0, each with the steps that it waits for."""
+    steps = locks_of(*statements)
+    demands = [Demand(locks, 1) for _, locks in steps if locks]
+    awaited = {turn.step: sorted(turn.after) for turn in schedule(demands)}
+    return [(kind, awaited[number]) for number, (kind, _) in enumerate(steps)]
+
+
+def test_a_foreign_key_waits_for_the_keys_and_unique_indexes_of_both_tables_and_precedes_the_others() -> None:
     clustered = INDEX + b"ALTER TABLE s.b CLUSTER ON i;\nCOMMENT ON INDEX s.i IS 'ON s.a IS ';\n"
     space = b"SET default_tablespace = t;\n"
+    unique = INDEX.replace(b"INDEX", b"UNIQUE INDEX")
 
-    assert waits(KEY, KEY_OF_B, KEY_OF_B, clustered, space, INDEX, FOREIGN, FOREIGN) == [
+    assert waits(KEY, KEY_OF_B, KEY_OF_B, clustered, space, unique, unique, FOREIGN, FOREIGN) == [
         ("keys", []),
         ("keys", []),
-        ("keys", [2]),
-        ("indexes", [3]),
-        ("indexes", [3]),
-        ("foreign", [1, 3, 4, 5]),
+        ("keys", [1]),
+        ("indexes", [6]),
+        ("indexes", [2]),
+        ("indexes", [2]),
+        ("foreign", [0, 2, 4, 5]),
     ]
 
 
 @pytest.mark.parametrize(
-    ("statement", "awaited"),
+    ("statement", "locks"),
     [
         (
             b'CREATE TRIGGER t AFTER INSERT OR UPDATE OF x, "ON s.b " ON s.a FOR EACH ROW EXECUTE s.f();\n',
-            [1],
+            Locks({b"s.a"}),
         ),
-        (b"COMMENT ON TRIGGER t ON s.a IS 'x';\n", [1]),
-        (FOREIGN.replace(b"s.b", b"s.a").replace(b";", b" NOT VALID;"), [1]),
-        (FOREIGN.replace(b"s.b", b"s.partitioned"), [1, 2]),
-        (b"CREATE CONSTRAINT TRIGGER t AFTER INSERT ON s.a FROM s.b FOR EACH ROW EXECUTE s.f();\n", [1, 2]),
-        (b"ALTER INDEX s.i ATTACH PARTITION s.j;\n", [1, 2]),
-        (b"COMMENT ON TRIGGER t ON s.a IS 'x';\nCOMMENT ON INDEX s.i IS 'x';\n", [1, 2]),
-        (b"CREATE MATERIALIZED VIEW s.v AS SELECT;\n", [1, 2]),
+        (b"COMMENT ON TRIGGER t ON s.a IS 'x';\n", Locks({b"s.a"})),
+        (FOREIGN.replace(b"s.b", b"s.a").replace(b";", b" NOT VALID;"), Locks({b"s.a"})),
+        (FOREIGN.replace(b"s.b", b"s.partitioned"), None),
+        (b"CREATE CONSTRAINT TRIGGER t AFTER INSERT ON s.a FROM s.b FOR EACH ROW EXECUTE s.f();\n", None),
+        (b"ALTER INDEX s.i ATTACH PARTITION s.j;\n", None),
+        (b"COMMENT ON TRIGGER t ON s.a IS 'x';\nCOMMENT ON INDEX s.i IS 'x';\n", None),
+        (b"CREATE MATERIALIZED VIEW s.v AS SELECT;\n", None),
     ],
 )
 def test_another_statement_waits_for_all_steps_unless_its_tables_are_known(
-    statement: bytes, awaited: list[int]
+    statement: bytes, locks: Locks | None
 ) -> None:
-    assert waits(KEY, KEY_OF_B, statement)[-1] == ("serial", awaited)
+    assert locks_of(KEY, KEY_OF_B, statement)[-1] == ("serial", locks)
 
 
 @pytest.mark.parametrize(

@@ -82,6 +82,7 @@ class LockFinder:
     def locks(self, kind: SpanKind, text: bytes) -> Locks | None:
         """Return the locks of a step with the statements `text`; None if any of them is not understood."""
         tables: set[bytes] = set()
+        has_unique_index = False
         for part, statement in parts([text]):
             if part is Part.COMMENT:
                 continue
@@ -89,9 +90,11 @@ class LockFinder:
             if named is None:
                 return None
             tables |= named
+            has_unique_index |= statement.startswith(b"CREATE UNIQUE INDEX ")
         match kind:
             case SpanKind.INDEXES:
-                return Locks(shared=tables)
+                # A foreign key may need a unique index.
+                return Locks(shared=tables, can_be_last=not has_unique_index)
             case SpanKind.KEYS | SpanKind.FOREIGN:
                 self.plain_tables |= tables
                 return Locks(exclusive=tables)

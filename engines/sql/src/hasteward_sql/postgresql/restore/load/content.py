@@ -13,7 +13,7 @@ from functools import partial
 from typing import Protocol
 
 from hasteward import Feed, Hint, Piece, Section, SectionBytes, Suggestion, Unproven, Workers
-from hasteward_sql.load_order import LoadOrder, Locks
+from hasteward_sql.load_order import Demand, Locks, schedule
 from hasteward_sql.postgresql.facts import spans as cuts
 from hasteward_sql.postgresql.facts.load_steps import LockFinder, Step, load_steps
 from hasteward_sql.postgresql.facts.spans import FOREIGN_KEY, Span, SpanKind
@@ -160,8 +160,17 @@ class _Validation:
     work: int = 0
 
 
+@dataclass(frozen=True, slots=True)
+class _TableStep:
+    """A step whose tables are known. `what` names it in reports."""
+
+    run: Callable[[], None]
+    what: str
+    demand: Demand
+
+
 class ParallelLoad:
-    """Loads a section through several sessions. A step waits only for earlier steps on the same tables.
+    """Loads a section through several sessions. A step waits only for steps on the same tables.
 
     Rows, and steps whose tables are not known, wait for all earlier steps, and all later steps wait for them.
     A dump has its keys and indexes after all rows, and the functions of an index may read any table.
@@ -173,10 +182,9 @@ class ParallelLoad:
         self._database = database
         self._reader = _SectionReader(stored)
         self._finder = LockFinder()
-        self._order = LoadOrder()
-        #: The tasks of each step, by its number in `_order`. The first step creates the database.
-        self._tasks: list[list[Piece]] = [[after]]
-        self._order.add(None)
+        #: The tasks of the last step that runs alone, and the steps since then, which are not scheduled yet.
+        self._barrier = [after]
+        self._table_steps: list[_TableStep] = []
         #: The dump's SET statements so far, in the order of their last occurrence.
         self._settings: dict[bytes, None] = {}
         self._unvalidated: dict[bytes, _Validation] = {}
@@ -208,31 +216,28 @@ class ParallelLoad:
         if closing := self._database.closing():
             # A CHECK reads its whole table, so the session may be silent for long.
             stream = SessionInput([self._session_preamble(), closing], cuts.work_of(spans), short=True)
-            self._start(partial(self._database.replay, stream), "checks")
-        return self._workers.start(lambda: None, after=self._awaited(None))
+            self._start_alone(partial(self._database.replay, stream), "checks")
+        return self._workers.start(lambda: None, after=self._start_table_steps())
 
-    def _awaited(self, locks: Locks | None) -> list[Piece]:
-        """Add a step with these `locks` to the order, and return the tasks that it must wait for."""
-        return [task for number in self._order.add(locks) for task in self._tasks[number]]
+    def _start_table_steps(self) -> list[Piece]:
+        """Schedule the steps since the last that runs alone. Return the tasks that may not have ended yet."""
+        steps, self._table_steps = self._table_steps, []
+        tasks: dict[int, Piece] = {}
+        for turn in schedule([step.demand for step in steps]):
+            step = steps[turn.step]
+            after = [*self._barrier, *(tasks[number] for number in turn.after)]
+            name = f"{self._database.name}, {step.what}"
+            tasks[turn.step] = self._workers.start(step.run, after=after, name=name, weight=turn.chain)
+        return [*self._barrier, *tasks.values()]
 
-    def _start(
-        self,
-        run: Callable[[], None],
-        what: str,
-        *,
-        locks: Locks | None = None,
-        weight: int = 0,
-        sessions: int = 1,
-    ) -> None:
-        """Schedule the next step: `run` in each of its `sessions`. Without `locks`, no other step runs too.
+    def _start_alone(self, run: Callable[[], None], what: str, *, sessions: int = 1) -> None:
+        """Schedule `run` in each of its `sessions`, after all earlier steps and before all later ones.
 
-        `what` names the step in reports. Among the tasks that are ready, the highest `weight` starts first.
+        `what` names the step in reports.
         """
-        after = self._awaited(locks)
+        after = self._start_table_steps()
         name = f"{self._database.name}, {what}"
-        self._tasks.append(
-            [self._workers.start(run, after=after, name=name, weight=weight) for _ in range(sessions)]
-        )
+        self._barrier = [self._workers.start(run, after=after, name=name) for _ in range(sessions)]
 
     def _session_preamble(self) -> bytes:
         """Return the statements that give a new session the state that the dump expects at this point."""
@@ -268,7 +273,7 @@ class ParallelLoad:
             self._workers.advance(step.work)
 
         with self._workers.feed() as feed:
-            self._start(partial(run, feed), "statements")
+            self._start_alone(partial(run, feed), "statements")
             feed.put(self._session_preamble())
             for span in step.spans:
                 if span.kind is SpanKind.SETTINGS:
@@ -342,7 +347,10 @@ class ParallelLoad:
             self._database.replay(stream)
             self._workers.advance(work - deferred_work)
 
-        self._start(run, what, locks=locks, weight=work)
+        if locks is None:
+            self._start_alone(run, what)
+        else:
+            self._table_steps.append(_TableStep(run, what, Demand(locks, work - deferred_work)))
 
     def _start_rows(self, step: Step) -> None:
         """Distribute the rows of `step` over parallel sessions.
@@ -366,7 +374,7 @@ class ParallelLoad:
             self._database.replay(SessionInput(stream, 0, short=length <= _SHORT_BYTES, only_rows=True))
 
         with workers.feed() as feed:
-            self._start(partial(run, feed), "rows", sessions=sessions)
+            self._start_alone(partial(run, feed), "rows", sessions=sessions)
             copy = b""
             for span in step.spans:
                 if span.kind is SpanKind.COPY:
