@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import posixpath
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
@@ -16,6 +17,7 @@ from hasteward import (
     HastewardError,
     InvalidInput,
     Refused,
+    RunFailed,
     Suggestion,
     check_programs,
 )
@@ -89,7 +91,6 @@ class Operations(DatabaseOperations):
 
     def restore(self, source: RestoreSource, options: RestoreOptions) -> RestoreOutcome:
         """Restore beside the live databases, and swap."""
-        from hasteward_standalone.postgres.primary import find_server
         from hasteward_standalone.postgres.restore import restore
 
         if self.wanted.into:
@@ -98,9 +99,17 @@ class Operations(DatabaseOperations):
                 hint="add --at latest, or omit --into",
                 code="setting.conflict",
             )
+        return restore(self.context, self.cluster, self._server_for(source), source, options)
+
+    def _server_for(self, source: RestoreSource) -> Server:
+        """Log in while restic fetches the manifest, unless the login may enter only the dumped databases."""
+        from hasteward_standalone.postgres.primary import find_server
+
+        if not self.context.databases:
+            with suppress(RunFailed):
+                return self._server()
         databases = self.context.databases or tuple(source.manifest.catalog.get("databases", ()))
-        server = find_server(replace(self.context, databases=databases), self.cluster, self.wanted)
-        return restore(self.context, self.cluster, server, source, options)
+        return find_server(replace(self.context, databases=databases), self.cluster, self.wanted)
 
     def compare_live(self, source: RestoreSource) -> LiveData:
         """Compare the server's databases and tables with those of a backup."""

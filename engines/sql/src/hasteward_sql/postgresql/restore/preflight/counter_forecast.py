@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
 
 from hasteward import EngineContext, RestoreSource
 from hasteward_sql.comparison.tables import SEPARATOR, TableName
@@ -19,7 +20,9 @@ from hasteward_sql.postgresql.facts.table.links import Link
 from hasteward_sql.postgresql.facts.table.names import QualifiedName
 from hasteward_sql.postgresql.facts.table.related_objects import TableObjectKind, WholeTable
 from hasteward_sql.postgresql.restore.model import DatabaseRestore
-from hasteward_sql.postgresql.restore.rows.reader import RowReader
+
+if TYPE_CHECKING:
+    from hasteward_sql.postgresql.restore.rows.reader import RowReader
 
 #: How much of a snapshot a plan reads for this, which takes about a second.
 _MOST_BYTES = 16 * 1024 * 1024
@@ -40,6 +43,9 @@ class _DumpedNumbers:
     ranges: dict[tuple[TableName, str], NumberRange | None] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
+        # It is slow to import, and the plan of a large database reads no rows.
+        from hasteward_sql.postgresql.restore.rows.reader import RowReader
+
         self.reader = RowReader(self.database, self._take_rows, lambda _table: True)
 
     def _take_rows(self, table: TableName, lines: bytes) -> None:
