@@ -19,9 +19,8 @@ from hasteward_sql.postgresql.facts.table.links import Link, with_application_pa
 from hasteward_sql.postgresql.names import OLD_PREFIX
 
 _NOTES = "current_setting('hasteward.sequences')"
-#: The reports have to fit into what a stream keeps of its output: that of one database, and of all together.
+#: A report has to fit into what a stream keeps of its output.
 _NOTE_BYTES = 3000
-_ALL_NOTE_BYTES = 20_000
 _BEGIN = "SET hasteward.sequences = ''; SET hasteward.raised = ''; SET hasteward.set_back = '';\n"
 #: A default as the server prints it; the number may be cast, but nothing is computed from it.
 _NEXTVAL = literal("^[(]*nextval[(]'([^']|'')*'::regclass[)]([)]::[a-z]+)*$")
@@ -146,18 +145,13 @@ FROM holders JOIN pg_sequence ON seqrelid = sequence JOIN pg_class c ON c.oid = 
 """
 
 
-def for_database(
-    tag: str, *, skipped_links: Iterable[Link] = (), has_all_keys: bool = True, reports: int = 1
-) -> str:
+def for_database(tag: str, *, skipped_links: Iterable[Link] = (), has_all_keys: bool = True) -> str:
     """Return the script that raises the sequences of a loaded database, and prints a report under `tag`.
 
     `skipped_links` are foreign keys of the backup that the database lacks. Without `has_all_keys`, any column
-    may have been a key. `reports` is the number of databases whose reports share the session's output.
+    may have been a key.
     """
-    note_bytes = min(_NOTE_BYTES, _ALL_NOTE_BYTES // reports)
-    script = _each_sequence(
-        _NO_ARRIVALS, links=skipped_links, is_load=True, has_all_keys=has_all_keys, note_bytes=note_bytes
-    )
+    script = _each_sequence(_NO_ARRIVALS, links=skipped_links, is_load=True, has_all_keys=has_all_keys)
     return _reported(tag, script)
 
 
@@ -194,10 +188,10 @@ def feeding_query(table: str) -> str:
     return _FEEDING.format(holders=_holders((), with_kept=True), table=table, receives=_RECEIVES)
 
 
-def _note_line(limit: int) -> str:
-    """Return PL/pgSQL that adds its variable ``line`` to the notes, or past `limit` bytes only counts it."""
+def _note_line() -> str:
+    """Return PL/pgSQL that adds its variable ``line`` to the notes, or past the limit only counts it."""
     return f"""PERFORM set_config('hasteward.sequences',
-    {_NOTES} || CASE WHEN octet_length({_NOTES}) < {limit} THEN line || chr(10) ELSE '+' END, false);"""
+    {_NOTES} || CASE WHEN octet_length({_NOTES}) < {_NOTE_BYTES} THEN line || chr(10) ELSE '+' END, false);"""
 
 
 def _reported(tag: str, script: str) -> str:
@@ -211,7 +205,6 @@ def _each_sequence(
     is_load: bool = False,
     is_script: bool = False,
     has_all_keys: bool = True,
-    note_bytes: int = _NOTE_BYTES,
 ) -> str:
     """Return the statement that applies the rule to the sequences of `arrivals`, or with `is_load` to all."""
     rule = files(__package__).joinpath("raise_sequence.sql").read_text(encoding="utf-8")
@@ -224,7 +217,7 @@ def _each_sequence(
         is_load=is_load,
         is_script=is_script,
         has_all_keys=has_all_keys,
-        rule=rule.replace("{ask_with_application_path}", ask).replace("{note_line}", _note_line(note_bytes)),
+        rule=rule.replace("{ask_with_application_path}", ask).replace("{note_line}", _note_line()),
     )
 
 
@@ -254,7 +247,7 @@ def _set_back(raised: Iterable[RaisedSequence]) -> str:
             last_value=int(sequence.last_value),
             is_called=bool(sequence.is_called),
             raised_to=int(sequence.raised_to),
-            note_line=_note_line(_NOTE_BYTES),
+            note_line=_note_line(),
         )
         script += f"DO {literal(code)};\n"
     return script

@@ -35,7 +35,13 @@ from hasteward.ports.kubernetes import (
 from hasteward.ports.optional import provides
 from hasteward.ports.shells import ShellReply, ShortCommand
 from hasteward.streams.proof import NONCE_BYTES, new_digest
-from hasteward_kit.processes.streaming import Ending, open_stream, require_same_digest, require_trailer
+from hasteward_kit.processes.streaming import (
+    OUTPUT_KEPT,
+    Ending,
+    open_stream,
+    require_same_digest,
+    require_trailer,
+)
 from hasteward_kit.streams.resident import (
     ANSWER_OVERHEAD,
     PING,
@@ -52,7 +58,6 @@ _MAX_IDLE_SECONDS = 5.0
 _MAX_AGE_SECONDS = 30.0
 #: how long a shell that is known to have started may take for a ping, or to exit
 _PATIENCE_SECONDS = 5.0
-_STDERR_KEPT = 64 * 1024
 
 
 @dataclass(frozen=True, slots=True)
@@ -201,7 +206,7 @@ class _Shell:
                 case Output(Channel.STDOUT, data):
                     self._stdout += data
                 case Output(_, data):
-                    del self._ending.stderr[:-_STDERR_KEPT]
+                    del self._ending.stderr[:-OUTPUT_KEPT]
                     self._ending.stderr += data
                 case ExitStatus() as status:
                     self._ending.status = status

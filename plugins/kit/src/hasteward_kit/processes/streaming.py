@@ -51,8 +51,9 @@ from hasteward_kit.streams.wrapper import UNREAD, download_argv, local_argv, upl
 
 _Write = Callable[[bytes | memoryview], None]
 _STDERR_KEPT = 4096
-#: the proof of an upload holds this many of the last bytes that its command printed
-_OUTPUT_KEPT = 64 * 1024
+#: The proof of an upload holds this many of the last bytes that its command printed. One command may report
+#: the skipped objects of dozens of databases.
+OUTPUT_KEPT = 4 * 1024 * 1024
 #: the hint of an exec that was cut
 LOST_HINT = "check the API server, the pod's node and any proxy on the way; then run the same command again"
 #: what a client prints before it reads the password that we feed it
@@ -215,7 +216,7 @@ def _drain_in_steps(
                     yield
                 case Output(Channel.STDERR, data):
                     ending.stderr += data
-                    del ending.stderr[:-_OUTPUT_KEPT]
+                    del ending.stderr[:-OUTPUT_KEPT]
                 case ExitStatus():
                     ending.status = frame
                     return

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+from collections import Counter
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -13,11 +15,12 @@ from hasteward import Algorithm, RunFailed, Unproven
 from hasteward.domain.snapshots.listing import entries
 from hasteward.domain.snapshots.verdict import VerdictResult
 from hasteward.streams.proof import new_digest
+from hasteward_sql.postgresql.facts.quoting import literal
 
 from tests.engines.sql.postgresql.support import postgres_kit
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres
 from tests.engines.sql.postgresql.support.postgres_oracle import Oracle, differences, look
-from tests.engines.standalone.support.standalone_kit import Death, DyingHost, Watched
+from tests.engines.standalone.support.standalone_kit import PASSWORD, Death, DyingHost, Watched
 
 pytestmark = pytest.mark.servers
 
@@ -47,6 +50,11 @@ CREATE FUNCTION same(n int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$BEGIN
 CREATE TABLE orders (id serial PRIMARY KEY, shop text);
 INSERT INTO orders (shop) VALUES ('{name}');
 CREATE INDEX of_{name} ON orders (same(id));
+"""
+OF_CUSTOMER = """
+\\connect {name}
+ALTER DATABASE {name} OWNER TO customer; GRANT ALL ON DATABASE {name} TO customer;
+ALTER TABLE orders OWNER TO customer; ALTER FUNCTION same OWNER TO customer;
 """
 SHOPS = [f"shop{number}" for number in range(8)]
 OURS = """SELECT datname FROM pg_database WHERE datname ~ '^hasteward'
@@ -97,8 +105,29 @@ def shops(oracle: Oracle) -> tuple[Postgres, Any]:
     return server, keeper
 
 
-def test_more_databases_need_no_more_commands(shops: tuple[Postgres, Any]) -> None:
+def give_to_customer(server: Postgres, keeper: Any) -> None:
+    """Let a login that is no superuser own the shops, and make the latest backup."""
+    server.psql(f"CREATE ROLE customer LOGIN CREATEDB PASSWORD {literal(PASSWORD)}")
+    server.psql("".join(OF_CUSTOMER.format(name=name) for name in SHOPS))
+    keeper.options["db_user"] = "customer"
+    keeper.backup()
+
+
+@pytest.mark.parametrize(
+    ("superuser", "force"),
+    [
+        (True, False),
+        pytest.param(True, True, marks=pytest.mark.long),
+        pytest.param(False, False, marks=pytest.mark.long),
+        pytest.param(False, True, marks=pytest.mark.long),
+    ],
+)
+def test_more_databases_need_no_more_commands(
+    shops: tuple[Postgres, Any], superuser: bool, force: bool
+) -> None:
     server, keeper = shops
+    if not superuser:
+        give_to_customer(server, keeper)
     before = look(server)
     commands: list[Sequence[str]] = []
     keeper.host = Watched(keeper.host, commands.append)
@@ -107,7 +136,7 @@ def test_more_databases_need_no_more_commands(shops: tuple[Postgres, Any]) -> No
     for names in (SHOPS[:4], SHOPS[:7]):
         server.psql("".join(f"DROP DATABASE {name};" for name in names))
         commands.clear()
-        keeper.restore(*names)
+        keeper.restore(*names, force=force)
         counts.append(len(commands))
 
     assert counts[1] == counts[0]
@@ -123,6 +152,24 @@ def test_an_error_in_a_shared_session_names_its_database_and_object(shops: tuple
         keeper.restore(*SHOPS)
 
     assert server.psql(OURS) == ""
+
+
+@pytest.mark.long
+def test_each_database_of_a_shared_session_lists_its_own_skipped_objects_however_many(oracle: Oracle) -> None:
+    """The reports of a session are far longer than 64 KiB."""
+    server = oracle.server("source")
+    broken = SHOPS[:3] + SHOPS[4:]
+    many = "".join(f"CREATE INDEX more{number} ON orders (same(id));" for number in range(40))
+    shop = SHOP.replace("RAISE 'broken'", "RAISE '%', repeat('broken ', 50)") + many
+    server.psql("".join(shop.format(name=name) for name in SHOPS))
+    keeper = oracle.keeper(server)
+    keeper.backup()
+    server.psql("".join(f"CREATE ROLE broken_{name};" for name in broken))
+    keeper.tuning = replace(keeper.tuning, parallel=1)
+
+    skipped = keeper.restore(*SHOPS, skip_broken=True).outcome.skipped
+
+    assert Counter(each.database for each in skipped) == dict.fromkeys(broken, 41)
 
 
 def change_the_end(keeper: Any, database: str, ending: bytes, *, with_digest: bool) -> None:

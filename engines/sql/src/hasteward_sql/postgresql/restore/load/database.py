@@ -189,8 +189,6 @@ class DatabaseLoader:
         self.name = item.name
         #: Whether the database or its loading role may exist in the server.
         self.begun = False
-        #: The number of databases, this one included, that one psql process finishes.
-        self.batch_size = 1
         #: The line in the result that says how the loaded database compares with the dump.
         self.check = ""
         #: A line for each sequence that was behind its rows.
@@ -298,12 +296,6 @@ class DatabaseLoader:
         return self._target.leave_out or not self.item.one_moment
 
     @property
-    def may_omit(self) -> bool:
-        """Whether finishing the database may report objects or privileges that were left out."""
-        is_upgrade = self._target.source_major != self._destination.server.major
-        return self._may_lack_objects or self._target.may_skip or is_upgrade
-
-    @property
     def guard(self) -> str:
         """SQL that fails unless the session is in the database that this run has created; "" if not needed.
 
@@ -378,7 +370,7 @@ class DatabaseLoader:
         self.create_with((), rows=rows)
 
     def create_with(self, others: Sequence[DatabaseLoader], *, rows: bool = True) -> None:
-        """Create this database and the `others`, empty, in one psql process as superuser.
+        """Create this database and the `others`, empty, in one psql process of the user's login.
 
         Without `rows`, only definitions will be loaded into them.
         """
@@ -479,7 +471,7 @@ class DatabaseLoader:
         item = self.item
         context = self._context
         argv = self._replay_command(stream)
-        reports = [self._session_report.encode()] if self._session_report else []
+        reports = [self.session_report.encode()] if self.session_report else []
         lines = ObjectLines(item.entry["encoding"], skipped=stream.skipped)
         chunks = stream.chunks if stream.only_rows else lines.follow(stream.chunks)
         # A digest that is known in advance was computed with the backup's algorithm.
@@ -499,7 +491,11 @@ class DatabaseLoader:
             )
         except RunFailed as error:
             raise self.explained(error, lines) from error.__cause__
-        if reports:
+        self.session_ended(output)
+
+    def session_ended(self, output: str) -> None:
+        """Collect the `session_report`, if there is one, from the `output` of a session that has loaded."""
+        if self.session_report:
             self._take_report(output)
 
     def explained(self, error: RunFailed, lines: ObjectLines, *, name: str = "") -> RunFailed:
@@ -558,7 +554,6 @@ class DatabaseLoader:
         findings = dict(zip(names, answers, strict=True))
         script = ""
         for loader in batch:
-            loader.batch_size = len(batch)
             if script:
                 # With -W, psql asks for the password at each \connect.
                 script += f"{connect(loader.item.loaded_as)}\n{login.feed}{loader.guard}\n"
@@ -662,7 +657,7 @@ class DatabaseLoader:
         skipped_keys = links_in(self._skipping.failed_statements())
         has_all_keys = not self._skipping.failures
         script = sequences.for_database(
-            self.item.new_name, skipped_links=skipped_keys, has_all_keys=has_all_keys, reports=self.batch_size
+            self.item.new_name, skipped_links=skipped_keys, has_all_keys=has_all_keys
         )
         return stored + script.encode()
 
@@ -687,7 +682,7 @@ class DatabaseLoader:
         return script
 
     @property
-    def _session_report(self) -> str:
+    def session_report(self) -> str:
         """The statements that end each session which loads content; "" if it has nothing to report."""
         return self._report_sql if self._target.leave_out or self._target.may_skip else ""
 

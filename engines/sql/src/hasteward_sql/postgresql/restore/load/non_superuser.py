@@ -129,9 +129,9 @@ class NonSuperuserLoader(DatabaseLoader):
         return self.item.copy and reaches_outside and self.item.may_have("materialized_views")
 
     @property
-    def _session_report(self) -> str:
+    def session_report(self) -> str:
         """The usual statements that end a session of the load, and one for the views that stay empty."""
-        return super()._session_report + self._views_report
+        return super().session_report + self._views_report
 
     @property
     def _views_report(self) -> str:
@@ -153,15 +153,16 @@ class NonSuperuserLoader(DatabaseLoader):
                 copies.start_view(self.name, view) for view in parse_report(output, self._views_tag)
             ]
 
-    def create(self, *, rows: bool = True) -> None:  # noqa: ARG002  only a scratch server has no rows
-        """Create the empty database."""
+    def creation_script(self) -> str:
+        """Return the script that creates the empty database, which the login owns meanwhile."""
         item = self.item
         login = self._destination.login
         script = create_database(item, self._context.run.id, self._destination.server.major, login.user)
-        script += prepare_database(login, item, leave_out=self._target.leave_out)
-        self.begun = True
-        with self._server_objects_lock():
-            self._run_script(script, f"creating {item.name}")
+        return script + prepare_database(login, item, leave_out=self._target.leave_out)
+
+    def preparation_script(self, *, rows: bool) -> str:  # noqa: ARG002  it installs no triggers
+        """Return no script: the dump itself creates the extensions."""
+        return ""
 
     def with_hint(self, error: RunFailed) -> RunFailed:
         """Return `error` with a hint if an object was denied or missing, unless a better hint applies."""

@@ -12,7 +12,6 @@ other databases of the snapshot already.
 from __future__ import annotations
 
 import re
-import secrets
 from bisect import bisect_left
 from collections import deque
 from collections.abc import Sequence
@@ -34,12 +33,10 @@ _LINE = re.compile(r"^psql:[^:\n]*:(\d+): ", re.MULTILINE)
 def may_share(target: PreparedRestore, item: DatabaseRestore) -> bool:
     """Return whether the dump of a small database may be loaded by the same psql as other dumps.
 
-    A load that may leave out objects reports them at the end of each session, and TimescaleDB needs other
-    settings at its login.
+    TimescaleDB needs other settings at its login.
     """
     is_restricted = item.section.closing and supports_restrict(target.swap_context.destination.client.number)
-    has_report = target.may_skip or target.leave_out
-    return bool(is_restricted) and target.sessions.can_reconnect and not (has_report or timescale.uses(item))
+    return bool(is_restricted) and target.sessions.can_reconnect and not timescale.uses(item)
 
 
 def load_together(
@@ -55,7 +52,6 @@ def load_together(
         _part(database, dump, key, is_first=database is first)
         for database, dump, key in zip(databases, dumps, keys, strict=True)
     ]
-    end_mark = secrets.token_hex(16)
     names = some_of([database.item.dumped_as for database in databases])
     argv = replay_command(
         context,
@@ -70,21 +66,26 @@ def load_together(
             with_time_for(context, databases),
             first.load_login,
             argv,
-            [*parts, f"\\echo {end_mark}\n".encode()],
+            parts,
             what=f"the load of databases {names}",
             short=True,
             later_logins=[database.load_login for database in others],
         )
     except RunFailed as error:
         raise _explained(error, databases, parts) from error.__cause__
-    if end_mark not in output.split():
+    if keys[-1] not in output.split():
         raise Unproven(f"one of the dumps of {names} ends within a statement", code="proof.section")
+    for database, key in zip(databases, keys, strict=True):
+        # What the functions of one database print must not pass for the report of another.
+        own, _, output = output.rpartition(key)
+        database.session_ended(own)
 
 
 def _part(database: DatabaseLoader, dump: bytes, key: str, *, is_first: bool) -> bytes:
     """Return the script that enters `database`, and runs its `dump` while psql is restricted with `key`.
 
-    psql starts in the first database, restricted. At the end, it discards any unfinished statement.
+    psql starts in the first database, restricted. At the end, it discards any unfinished statement, and
+    prints the session's report and then the `key`, which has no further use.
     """
     before = []
     after = [f"\\unrestrict {key}", "\\reset"]
@@ -94,6 +95,7 @@ def _part(database: DatabaseLoader, dump: bytes, key: str, *, is_first: bool) ->
         before.append("BEGIN;")
         after.append("COMMIT;")
     before.append(database.first_statements)
+    after += [database.session_report, f"\\echo {key}"]
     return encoded("\n".join([*before, ""])) + dump + encoded("\n".join(["", *after, ""]))
 
 

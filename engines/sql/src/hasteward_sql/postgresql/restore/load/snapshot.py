@@ -47,9 +47,8 @@ _DATABASE_WORK = 16 * 1024 * 1024
 _MANY = 8
 #: A batch keeps its dumps in memory.
 _BATCH_BYTES = 4 * 1024 * 1024
-#: The reports of a batch must fit into what a stream keeps of its output. A list of omissions can be long.
+#: The reports of a batch must fit into what a stream keeps of its output.
 _BATCH_DATABASES = 32
-_BATCH_DATABASES_WITH_OMISSIONS = 8
 #: One transaction takes up to this many sections of roles. Each needs a lock, and locks are limited.
 _ROLE_BATCH = 2000
 
@@ -210,9 +209,7 @@ class SnapshotLoader:
     def _batches(self) -> list[_Batch]:
         """Divide the databases, in the order of the snapshot. Each session gets a share of the small ones."""
         small = {database for database in self._databases if self._can_batch(database.item)}
-        most = math.ceil(len(small) / self._target.sessions.count)
-        may_omit = any(database.may_omit for database in small)
-        most = min(most, _BATCH_DATABASES_WITH_OMISSIONS if may_omit else _BATCH_DATABASES)
+        most = min(math.ceil(len(small) / self._target.sessions.count), _BATCH_DATABASES)
         batches: list[_Batch] = []
         for database in sorted(self._databases, key=lambda each: each.item.section.offset):
             last = batches[-1] if batches else None
@@ -297,7 +294,8 @@ class SnapshotLoader:
 
         psql needs two connections to go from one database to the next, which only a superuser is sure to get.
         """
-        return self._destination.login.superuser and _is_small(item)
+        can_reconnect = self._destination.login.superuser or self._target.sessions.can_reconnect
+        return can_reconnect and _is_small(item)
 
     def _create_roles(self, dumped: Mapping[Section, bytes]) -> None:
         """Create the new roles from their `dumped` sections, before the databases that need them are loaded.
