@@ -51,14 +51,12 @@ class Way:
     remedy: str
     scenario: str
     late: bool = True
-    #: seconds to wait first: a member that has just started is not repaired
-    settles: float = 0.0
 
 
 WAYS = (
     Way("restart", "receiver-certificate-rejected", late=False),
     Way("rewind", "stale-restore-highest-timeline"),
-    Way("reseed", "slot-lost", settles=SETTLE_SECONDS),
+    Way("reseed", "slot-lost"),
 )
 
 
@@ -141,7 +139,7 @@ def measured(way: Way, megabytes: int) -> Split:
     with start(found.model_copy(update=room), None, keep=False, say=lambda _message: None) as lab:
         fill(lab, megabytes)
         reach(lab, found)
-        time.sleep(way.settles)
+        time.sleep(SETTLE_SECONDS)  # A member that has just started is not repaired.
         return repaired(lab, ("-e", "cnpg", "-i", "3"), lambda: operator_returns(lab, late=way.late))
 
 
