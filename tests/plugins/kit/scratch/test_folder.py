@@ -9,6 +9,8 @@ import subprocess
 import sys
 import tempfile
 from collections.abc import Iterator
+from contextlib import closing
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -18,6 +20,7 @@ from scratch_folders import SERVER, context, is_gone, wait_for
 from hasteward.domain.errors import DependencyError, RunFailed, Unproven, Untried
 from hasteward.streams.proof import Algorithm
 from hasteward_kit.processes.questions import capture
+from hasteward_kit.processes.shells import ResidentShells
 from hasteward_kit.processes.streaming import upload
 from hasteward_kit.scratch.cleanup import remove_abandoned_folders
 from hasteward_kit.scratch.drill import helper_like
@@ -43,6 +46,18 @@ def room() -> Iterator[Path]:
     with tempfile.TemporaryDirectory(dir="/tmp") as folder:
         Path(folder).chmod(0o777)
         yield Path(folder)
+
+
+def test_the_removal_does_not_wait_for_a_resident_shell(room: Path) -> None:
+    (room / "sleep").write_text(f'#!/bin/sh\necho "$1" >>{room}/pauses\nPATH={os.defpath} exec sleep "$1"\n')
+    (room / "sleep").chmod(0o755)
+    (room / "pauses").touch()
+    with closing(ResidentShells()) as shells:
+        resident = replace(context(TMPDIR=str(room), PATH=f"{room}:{os.defpath}"), shells=shells)
+        with scratch_folder(resident, "", 0, as_root=True) as location:
+            capture(resident, location.place, ["true"])
+
+    assert "0.1" not in (room / "pauses").read_text().split()
 
 
 def test_server_and_folder_go_with_the_block(room: Path) -> None:

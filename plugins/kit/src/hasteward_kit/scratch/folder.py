@@ -267,6 +267,8 @@ def _end_guard(context: EngineContext, guard: ExecStream, folder: str) -> bool:
     printed = bytearray()
     ending = Ending()
     try:
+        if context.shells is not None:
+            context.shells.close()  # The guard would wait for an idle one that was started in the folder.
         guard.finish_input()
         drain(guard, ending, printed.extend)
         ended = ending.broken or ending.status
