@@ -5,11 +5,13 @@ from __future__ import annotations
 import re
 import shlex
 
+_PLAIN = re.compile(r"[\w./:-]+")
+
 
 def shell_word(name: str) -> str:
     """Quote a name for bash. Unprintable characters are escaped, so that they cannot control a terminal."""
     if name.isprintable():
-        return name if re.fullmatch(r"[\w./:-]+", name) else shlex.quote(name)
+        return name if _PLAIN.fullmatch(name) else shlex.quote(name)
     return "$'" + "".join(map(_escaped, name)) + "'"
 
 

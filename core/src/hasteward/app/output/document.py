@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import dataclasses
-import io
 import json
 from collections.abc import Mapping
 from datetime import UTC, datetime
+from functools import cache
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.domain.errors import ExitCode
@@ -63,10 +63,16 @@ def stamp(moment: datetime) -> str:
     return moment.isoformat(timespec=precision).removesuffix("+00:00") + "Z"
 
 
+@cache
+def _keys(kind: Any) -> list[tuple[str, str]]:
+    """Return the key in JSON and the name of each field of a dataclass."""
+    return [(camel(field.name), field.name) for field in dataclasses.fields(kind)]
+
+
 def _json_compatible(value: Any) -> Any:
     """Convert a value that `json` cannot encode. Keys of mappings are data and stay as they are."""
     if dataclasses.is_dataclass(value):
-        return {camel(field.name): getattr(value, field.name) for field in dataclasses.fields(value)}
+        return {key: getattr(value, name) for key, name in _keys(type(value))}
     if isinstance(value, datetime):
         return stamp(value)
     if isinstance(value, Mapping):
@@ -78,9 +84,4 @@ def dumps(value: Any, *, indent: int | None = None, lead: Mapping[str, str] | No
     """Encode `value` as one JSON document. The items of `lead` are put before the fields of a dataclass."""
     document = {**lead, **_json_compatible(value)} if lead else value
     # an unreadable character in a name must not break the reader: escapes are plain ASCII
-    if indent is None:
-        return json.dumps(document, default=_json_compatible)
-    with io.StringIO() as text:
-        # `json.dumps` would first make a list of all the pieces, which can be a hundred thousand
-        text.writelines(json.JSONEncoder(indent=indent, default=_json_compatible).iterencode(document))
-        return text.getvalue()
+    return json.dumps(document, indent=indent, default=_json_compatible)

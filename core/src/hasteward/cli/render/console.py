@@ -29,6 +29,7 @@ _SGR = r"\x1b\[[0-9;]*m"
 _CONTROL = r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069]"
 _CAPTURED_COLOUR_OR_CONTROL = re.compile(f"({_SGR})|{_CONTROL}")
 _COLOUR_OR_CONTROL = re.compile(f"{_SGR}|{_CONTROL}")
+_PIECE = 1024 * 1024
 
 
 class OutputMode(StrEnum):
@@ -151,7 +152,8 @@ class Console:
             lines = self._wrap_for_terminal(map(self._for_people, lines), self._out)
         text = "".join(self._clean(line, self.paint) + "\n" for line in lines)
         with self._lock, converting_write_errors(self._out):
-            self._out.write(text)
+            # in pieces, because each is copied when it is encoded
+            self._out.writelines(text[start : start + _PIECE] for start in range(0, len(text), _PIECE))
             self._out.flush()
 
     def _for_people(self, line: str) -> str:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Sequence
 from datetime import UTC, datetime
 
 from hasteward.cli.paint import width, without_colours
@@ -73,12 +73,15 @@ def wrapped(line: str, columns: int) -> list[str]:
 def table(header: Sequence[str], rows: Sequence[Sequence[str]], right: Sequence[str] = ()) -> list[str]:
     """Format a table with columns two spaces apart. The columns named in `right` are aligned to the right."""
     lines = [header, *rows]
-    widths = [max(width(line[column]) for line in lines) for column in range(len(header))]
-    text = []
-    for line in lines:
-        cells = []
-        for column, cell in enumerate(line):
-            padding = " " * (widths[column] - width(cell))
-            cells.append(padding + cell if header[column] in right else cell + padding)
-        text.append("  ".join(cells).rstrip())
-    return text
+    columns = []
+    for index, title in enumerate(header):
+        cells = [line[index] for line in lines]
+        columns.append(_aligned(cells, str.rjust if title in right else str.ljust))
+    return ["  ".join(cells).rstrip() for cells in zip(*columns, strict=True)]
+
+
+def _aligned(cells: Sequence[str], justify: Callable[[str, int], str]) -> Iterator[str]:
+    """Pad the cells of a column to the same width on a terminal."""
+    widths = list(map(width, cells))
+    widest = max(widths)
+    return (justify(cell, len(cell) + widest - own) for cell, own in zip(cells, widths, strict=True))

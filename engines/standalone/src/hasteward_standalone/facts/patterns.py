@@ -26,7 +26,7 @@ _TOKEN = re.compile(r"([*?])|(\[(?!!)\^?+(?:[^][\\-](?:-[^][\\-])?)+\])|\\(.)|([
 
 def escaped(name: str) -> str:
     """Escape the wildcards in `name`, so that as a pattern of restic or tar it matches only itself."""
-    return re.sub(r"([\\*?\[])", r"\\\1", name)
+    return name.replace("\\", "\\\\").replace("*", "\\*").replace("?", "\\?").replace("[", "\\[")
 
 
 @dataclass(frozen=True)

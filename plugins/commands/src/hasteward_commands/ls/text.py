@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from itertools import compress
 from typing import TYPE_CHECKING
 
 from hasteward.cli.render.units import Verbatim, moment, table
@@ -57,10 +58,10 @@ def _item_table(items: Sequence[Item], *, full: bool) -> Iterator[str]:
     """Yield a table of the items, without the columns that are empty in every row."""
     titles = ("KIND", "SIZE", "MODIFIED", "NAME")
     rows = [_row(item, full=full) for item in items]
-    used_columns = [column for column in range(len(titles)) if any(row[column] for row in rows)]
-    header = [titles[column] for column in used_columns]
-    cells = [[row[column] for column in used_columns] for row in rows]
-    yield from map(Verbatim, table(header, cells, right=("SIZE",)))
+    is_used = [any(row[column] for row in rows) for column in range(len(titles))]
+    if not all(is_used):
+        rows = [tuple(compress(row, is_used)) for row in rows]
+    yield from map(Verbatim, table(list(compress(titles, is_used)), rows, right=("SIZE",)))
 
 
 def _row(item: Item, *, full: bool) -> tuple[str, ...]:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from tarfile import TarInfo
@@ -10,9 +9,9 @@ from tarfile import TarInfo
 from hasteward import Contents, Item, RestoreSource, TreeNode
 from hasteward_standalone.facts.patterns import Patterns, escaped
 from hasteward_standalone.files.collect.backup import DirectoryBackup
+from hasteward_standalone.files.plan.scope import SIDECARS
 
 _HARD_LINK = "hard link"
-_SIDECAR = re.compile(r"(.*)-(?:wal|shm|journal)", re.DOTALL)
 _INTO = ("into",)
 
 
@@ -81,8 +80,7 @@ class _DirectoryListing:
             yield self._item(TreeNode(parent, "directory", None, None))
             parent = parent.rpartition("/")[0]
         for node in saved_nodes(self._saved, self._root, path, recursive=recursive):
-            sidecar = _SIDECAR.fullmatch(node.path)
-            database = sidecar[1] if sidecar else ""
+            database = node.path.rpartition("-")[0] if node.path.endswith(SIDECARS) else ""
             if database in self._sqlite_saved_as_files:
                 yield self._item(node, "restored with its database")
             elif node.kind == _HARD_LINK:
