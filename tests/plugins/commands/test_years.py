@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+import time
 from collections import Counter
 from collections.abc import Callable
 from dataclasses import replace
@@ -14,6 +15,8 @@ from logged_toy import LoggedToy
 from toy_cli import CLUSTER, STORE, Cli
 
 from hasteward.domain.snapshots.selection import Selection
+from hasteward.testing import FakeRepository
+from hasteward_commands.status import point_in_time
 
 DAILY = {
     "status": ("get", "status", "--fleet", *STORE),
@@ -104,6 +107,41 @@ def test_status_lists_once_for_all_clusters_and_reads_one_manifest_of_each_selec
     calls = calls_of(cli, "get", "status")
 
     assert (calls["snapshots"], calls["read_small"]) == (1, len(names))
+
+
+def test_status_asks_early_for_the_manifest_and_outwaits_the_index_of_years(
+    cli: Cli, site: LoggedToy, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    config = f'backups_path = "{STORE[1]}"\n[clusters.box]\nengine = "toy"\nnamespace = "db"\n'
+    (tmp_path / "config.toml").write_text(config)
+    monkeypatch.setenv("HASTEWARD_CONFIG", str(tmp_path / "config.toml"))
+    monkeypatch.setattr(point_in_time, "_CHECK_SECONDS", 1)
+    prefetched: list[tuple[str, ...]] = []
+    read: list[tuple[str, ...]] = []
+    reports: list[Callable[[str], None]] = []
+
+    class ColdRepository(FakeRepository):
+        def on_query(self, report: Callable[[str], None]) -> None:
+            reports.append(report)
+
+        def prefetch(self, question: str, *arguments: str) -> None:
+            prefetched.append(arguments)
+
+        def read_small(self, snapshot_id: str, path: str) -> bytes:
+            read.append((snapshot_id, path))
+            for report in reports:
+                report("far away")
+                time.sleep(1.2)
+                report("")
+            return super().read_small(snapshot_id, path)
+
+    cli.repository = site.repository = ColdRepository()
+    site.back_up()
+    site.save()
+    read.clear()
+
+    assert cli("get", "status", "-o", "json").data["reasons"] == []
+    assert (read[0], len(reports)) == (prefetched[-1], 1)
 
 
 @pytest.mark.no_cover

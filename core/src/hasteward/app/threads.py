@@ -34,12 +34,15 @@ def map_in_threads[T, R](items: Sequence[T], act: Callable[[T], R], at_once: int
     return [results[index] for index in range(len(items))]
 
 
-def call_with_timeout[R](function: Callable[[], R], seconds: float) -> R:
+def call_with_timeout[R](
+    function: Callable[[], R], seconds: float, extension: Callable[[], float] = lambda: 0
+) -> R:
     """Return the result of `function`, or raise its error. Raise TimeoutError after `seconds`.
 
+    Whenever the time is up, `extension` says for how many more seconds to wait.
     A thread cannot be stopped, so the call goes on after a timeout. It must only read.
     """
-    from concurrent.futures import Future  # imports logging, which most commands do without
+    from concurrent.futures import Future, wait  # imports logging, which most commands do without
 
     result: Future[R] = Future()
 
@@ -50,4 +53,6 @@ def call_with_timeout[R](function: Callable[[], R], seconds: float) -> R:
             result.set_exception(error)
 
     threading.Thread(target=call, daemon=True).start()
-    return result.result(seconds)
+    while seconds > 0 and not wait([result], seconds).done:
+        seconds = extension()
+    return result.result(0)

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import math
 import shlex
 import threading
+import time
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import TYPE_CHECKING
 
 from hasteward.app.output.report import as_hasteward_error
 from hasteward.app.threads import map_in_threads
+from hasteward.app.traits import QueriedRepository
 from hasteward.domain.backups.history import retirements
 from hasteward.domain.backups.naming import Naming, name_of
 from hasteward.domain.cluster import ClusterRef
@@ -25,7 +29,9 @@ from hasteward.domain.snapshots.verdict import LOGS_REPLAYED
 from hasteward.domain.suggestion import Suggestion
 from hasteward.domain.text import without_passwords
 from hasteward.domain.units import counted
-from hasteward_monitoring.listing_cache import listing
+from hasteward.ports.optional import provides
+from hasteward.ports.request import PasswordFile, PasswordText
+from hasteward_monitoring.listing_cache import PendingListing
 from hasteward_monitoring.scheduling.evidence import Damaged, Fact, NearlyFull, Obstacle
 from hasteward_restic.disk import disk_of
 from hasteward_restic.free_space import expected_growth, shortage
@@ -128,6 +134,9 @@ class _ChainsByCluster(Mapping[str, Sequence[LogChain]]):
             self._chains[cluster] = log_chains([*self._snapshots[cluster], *self._related])
         return self._chains[cluster]
 
+    def __contains__(self, cluster: object) -> bool:
+        return cluster in self._snapshots
+
     def __iter__(self) -> Iterator[str]:
         return iter(self._snapshots)
 
@@ -135,16 +144,22 @@ class _ChainsByCluster(Mapping[str, Sequence[LogChain]]):
         return len(self._snapshots)
 
 
-def contents_of(run: Execution, name: str, request: RepositoryRequest | HastewardError) -> RepositoryContents:
+def contents_of(
+    run: Execution,
+    name: str,
+    request: RepositoryRequest | HastewardError,
+    begun: PendingListing | None = None,
+) -> RepositoryContents:
     """Read a repository. A failure is returned in the field `unread`, and never raised.
 
-    `request` is an error if the settings of the repository are invalid.
+    `request` is an error if the settings of the repository are invalid. `begun` is its listing, if that runs.
     """
     if isinstance(request, HastewardError):
         return RepositoryContents(name, unread=request.message)
     contents = RepositoryContents(name, request.location, shlex.join(request.words))
     try:
-        listed = listing(run, request)
+        with closing(begun or PendingListing(run, request)) as pending:
+            listed = pending.result()
         all_entries = entries(listed.snapshots)
         retired = retirements(listed.snapshots)
     except Exception as failure:  # noqa: BLE001  one repository must not hide the others
@@ -186,7 +201,32 @@ class Listings:
         self._by_location: dict[str, RepositoryContents] = {}
         self._requests: dict[str, RepositoryRequest] = {}
         self._repositories: dict[str, Repository] = {}
+        self._begun: dict[str, PendingListing] = {}
         self._lock = threading.Lock()
+        #: how many threads wait for a `repository_of`, and when one last began or ended that
+        self._queries = 0
+        self._queried_at = -math.inf
+
+    @contextmanager
+    def reading_ahead(self, requests: Iterable[RepositoryRequest]) -> Iterator[None]:
+        """Let restic list these repositories during the block, so that `read` has less to wait for.
+
+        Whatever restic still does for these listings at the end of the block is ended.
+        """
+        # A password from a command or a Secret can take long, and `read` asks for those in parallel.
+        at_hand = (each for each in requests if isinstance(each.password, PasswordFile | PasswordText))
+        by_location = {request.location: request for request in at_hand if not request.claim}
+        try:
+            for request in list(by_location.values())[:AT_ONCE]:
+                with suppress(Exception):  # `read` meets the error again, and reports it
+                    self._begun[request.location] = PendingListing(self._run, self._impatient(request))
+            yield
+        finally:
+            while self._begun:
+                self._begun.popitem()[1].close()
+            with self._lock:
+                while self._repositories:
+                    self._repositories.popitem()[1].close()
 
     def read(self, requests: Iterable[RepositoryRequest]) -> list[RepositoryContents]:
         """Return the contents of the repositories, reading in parallel those that are not cached yet.
@@ -209,7 +249,7 @@ class Listings:
 
     def request_for(self, contents: RepositoryContents) -> RepositoryRequest:
         """Return the request with which to read more from a repository that was listed here."""
-        return replace(self._requests[contents.location], stall_seconds=self._stall_seconds)
+        return self._impatient(self._requests[contents.location])
 
     def repository_of(self, contents: RepositoryContents) -> Repository:
         """Return a repository that was listed here, to read more from it. All threads share it."""
@@ -218,10 +258,28 @@ class Listings:
             if location not in self._repositories:
                 request = self.request_for(contents)
                 password = self._run.secret(request.password, request.access)
-                self._repositories[location] = self._run.world.repository(request, password)
+                repository = self._repositories[location] = self._run.world.repository(request, password)
+                if provides(repository, QueriedRepository):
+                    repository.on_query(self._note_query)
             return self._repositories[location]
 
+    def idle_seconds(self) -> float:
+        """Return for how long nobody has waited for a `repository_of`."""
+        with self._lock:
+            return 0 if self._queries else time.monotonic() - self._queried_at
+
+    def _note_query(self, awaited: str) -> None:
+        with self._lock:
+            self._queries += 1 if awaited else -1
+            self._queried_at = time.monotonic()
+
+    def _impatient(self, request: RepositoryRequest) -> RepositoryRequest:
+        return replace(request, stall_seconds=self._stall_seconds)
+
     def _read_repository(self, request: RepositoryRequest) -> RepositoryContents:
-        return contents_of(
-            self._run, repository_name(request), replace(request, stall_seconds=self._stall_seconds)
-        )
+        request = self._impatient(request)
+        begun = self._begun.pop(request.location, None)
+        if begun and begun.request != request:  # as for a job with credentials of its own
+            begun.close()
+            begun = None
+        return contents_of(self._run, repository_name(request), request, begun)

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import json
+import os
 import shutil
 from collections.abc import Callable
+from dataclasses import replace
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
@@ -13,6 +15,8 @@ import pytest
 from real_restic import PASSWORD, TAGS
 
 from hasteward.cli.main import main
+from hasteward_monitoring import listing_cache
+from hasteward_restic.program import ResticProgram
 from hasteward_restic.repository import ResticRepository
 
 
@@ -55,3 +59,55 @@ def test_an_unchanged_directory_is_not_opened_and_every_change_is_seen(
     assert read()["repositories"][0]["state"] == "unread"
     cheap_repository(location, PASSWORD)
     assert "when last used" in read()["repositories"][0]["reason"]
+
+
+@pytest.mark.usefixtures("clean_environment")
+def test_of_many_snapshots_only_the_added_ones_are_listed_and_any_other_change_lists_all(
+    repository: ResticRepository,
+    location: Path,
+    program: ResticProgram,
+    tmp_path: Path,
+    capsys: pytest.CaptureFixture[str],
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    calls, restic = tmp_path / "calls", tmp_path / "bin" / "restic"
+    restic.parent.mkdir()
+    restic.write_text(f'#!/bin/sh\necho "$*" >>{calls}\nexec {program.path} "$@"\n')
+    restic.chmod(0o755)
+    monkeypatch.setenv("PATH", f"{restic.parent}:{os.environ['PATH']}")
+    monkeypatch.setenv("RESTIC_PASSWORD", PASSWORD)
+    monkeypatch.setattr(listing_cache, "MANY", 1)
+
+    def save(cluster: str, engine: str = "cnpg") -> str:
+        tags = replace(TAGS, cluster=cluster, engine=engine)
+        with repository.save(f"shop/{cluster}/dump", tags, datetime.now(UTC), stall_seconds=60) as stream:
+            stream.write(b"rows")
+            return stream.commit().snapshot_id
+
+    def read() -> tuple[str, list[str]]:
+        """Return the clusters' names, and the ids that the last listing was limited to."""
+        calls.write_text("")
+        main(["get", "status", "--fleet", "--backups-path", str(location), "--output", "json"])
+        rows = json.loads(capsys.readouterr().out)["data"]["fleet"]["clusters"]
+        *_, listing = (line for line in calls.read_text().splitlines() if line.startswith("snapshots"))
+        return "".join(row["cluster"]["name"] for row in rows), listing.split()[3:]
+
+    first, _ = save("a"), save("b")
+    assert read() == ("ab", [])
+    added = save("c")
+    assert read() == ("abc", [added])
+
+    (location / "snapshots" / first).unlink()
+    save("d"), save("e")
+    assert read() == ("bcde", [])
+
+    (cached,) = (tmp_path / "home" / ".cache" / "hasteward" / "listings").iterdir()
+    cached.write_bytes(cached.read_bytes()[:-1])
+    save("f")
+    assert read() == ("bcdef", [])
+
+    # A file that the listing lacks is another program's, or could not be read this time.
+    save("x", engine="")
+    assert read() == ("bcdef", [])
+    save("g")
+    assert read() == ("bcdefg", [])

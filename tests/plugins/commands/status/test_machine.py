@@ -289,3 +289,20 @@ def test_jobs_that_nothing_has_ever_started_are_a_reason(
     assert server.status() == expected
     assert server("backup", "-c", "box", "--schedule", "0 3 * * *").code == 0
     assert server.status() == (0, [])
+
+
+def test_restic_lists_each_repository_once_and_all_begin_before_the_first_is_awaited(server: Server) -> None:
+    steps = []
+
+    class Watched(FakeRepository):
+        def prefetch(self, question: str, *arguments: str) -> None:
+            steps.append(question)
+
+        def snapshots(self) -> Any:
+            steps.append("listed")
+            return super().snapshots()
+
+    server.stores = defaultdict(Watched)
+    server.status()
+
+    assert [step for step in steps if step != "open"] == ["snapshots", "snapshots", "listed", "listed"]

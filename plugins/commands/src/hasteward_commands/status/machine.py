@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import AbstractContextManager, suppress
 from dataclasses import replace
 from datetime import datetime
 
@@ -52,16 +52,16 @@ class LocalMachine:
     """
 
     def __init__(self, inputs: Inputs, *, unasked: Collection[str] = (), only: str = "") -> None:
-        """Read the configured clusters, and gather the plugins' evidence and the tests of their archives.
+        """Read the configured clusters.
 
-        The plugins named in `unasked` are left out. A configuration error becomes evidence too, so that ``get
-        status`` can still report everything else.
+        A configuration error becomes evidence, so that ``get status`` can still report everything else.
         """
         self._run = inputs.execution
         self.only = only
         self._fleet = repositories_of(inputs, configured_repositories(inputs)).narrowed(only)
         self.chosen = _chosen_repository(inputs, self._fleet.repositories)
         self._inputs = inputs
+        self._unasked = unasked
         self._listings = Listings(self._run, stall_seconds(inputs))
         self._evidence = list(_broken_plugins(self._run.plugins))
         self._summaries: dict[ClusterData, list[FleetClusterData]] = {}
@@ -74,15 +74,24 @@ class LocalMachine:
             self._evidence.append(_configuration_problem("the configuration", error))
         tables = {ClusterData.of(request.cluster): name for name, request in self.named.items()}
         self._fleet = replace(self._fleet, tables=tables)
+
+    def reading(self) -> AbstractContextManager[None]:
+        """Return the context in which to call `evidence`. The repositories are listed from its start on."""
+        return self._listings.reading_ahead(self._valid_repositories)
+
+    @property
+    def _valid_repositories(self) -> list[RepositoryRequest]:
+        return [each for each in self._fleet.repositories.values() if not isinstance(each, HastewardError)]
+
+    def _gather_evidence(self) -> None:
+        """Add the plugins' evidence, and the tests of the named clusters' archives."""
         for plugin in self._run.plugins.loaded:
-            if plugin.name not in unasked:
-                self._evidence += plugin.call("evidence", inputs=inputs, listings=self._listings) or ()
+            if plugin.name not in self._unasked:
+                self._evidence += plugin.call("evidence", inputs=self._inputs, listings=self._listings) or ()
         for name, request in self.named.items():
             flags = Flags(cluster=name) if name else request.cluster.flags
             if verdict := verdict_on_machine(request.cluster, flags):
                 self._evidence.append(Evidence(request.cluster, verdict))
-        #: the names of the repositories that plugins have read for their evidence
-        self._used_by_plugins = {contents.name for contents in self._listings}
 
     def _read_named_clusters(self, inputs: Inputs) -> None:
         """Fill `named` with the configured clusters. A cluster with invalid settings becomes evidence."""
@@ -112,33 +121,38 @@ class LocalMachine:
         return not self.only or self._fleet.shows(cluster)
 
     def evidence(self, listed: Collection[ClusterRef | str] | None) -> list[Evidence]:
-        """Return the plugins' evidence, and what the repositories show about our clusters.
+        """Return the plugins' evidence, and what the repositories show about our clusters. Call it once.
 
         Our clusters are the configured ones, and those `listed` in Kubernetes (None without Kubernetes). A
         repository may serve only other machines, so its own problems, such as damage, count only if it has
         backups of our clusters or a plugin has read it, as for a job. On a database host where no plugin has
         read any repository, all repositories count.
         """
+        self._gather_evidence()
+        used_by_plugins = {contents.name for contents in self._listings}
+        repositories = list(self._repositories())
         now = self._run.clock.now()
+        # first, because its restic and its questions to the servers run beside the decoding of the logs
+        recovery = recovery_of_named(self._run, self._named_inputs, self._listings, self.note_check)
         evidence = list(self._evidence)
         ours = {str(cluster) for cluster in listed or ()}
         ours |= {str(request.cluster) for request in self.named.values()}
         # `via` is set for a cluster outside Kubernetes.
         is_host = listed is None or any(request.via for request in self.named.values())
-        all_repositories_count = is_host and not self._used_by_plugins
-        for contents in self._repositories():
+        all_repositories_count = is_host and not used_by_plugins
+        for contents in repositories:
             names = [name for name in contents.backups if name in ours or _is_scheduled_here(contents, name)]
             rows = [self._fleet.cluster(contents, name, now) for name in names]
             for row in rows:
                 self._summaries.setdefault(row.data.cluster, []).append(row.data)
             from_backups = [row.evidence for row in rows]
             evidence += self._without_job_schedules(from_backups)
-            if names or contents.name in self._used_by_plugins or all_repositories_count:
+            if names or contents.name in used_by_plugins or all_repositories_count:
                 evidence.append(Evidence(contents.name, tuple(contents.facts(now))))
             elif contents.unread:
                 self._run.warn("repository.unread", f"{contents.name} is not evaluated: {contents.unread}")
         evidence += self._stored(evidence, now)
-        evidence += recovery_of_named(self._run, self._named_inputs, self._listings, self.note_check)
+        evidence += recovery
         return [item for item in evidence if isinstance(item.subject, str) or self._fleet.shows(item.subject)]
 
     def _stored(self, evidence: Sequence[Evidence], now: datetime) -> list[Evidence]:
@@ -224,12 +238,9 @@ class LocalMachine:
 
         A repository with invalid settings is yielded as unread.
         """
-        configured = self._fleet.repositories
-        self._listings.read(
-            request for request in configured.values() if not isinstance(request, HastewardError)
-        )
+        self._listings.read(self._valid_repositories)
         yield from self._listings
-        for name, error in configured.items():
+        for name, error in self._fleet.repositories.items():
             if isinstance(error, HastewardError):
                 yield contents_of(self._run, name, error)
 

@@ -20,9 +20,10 @@ from hasteward.domain.errors import DependencyError, HastewardError, Refused, Un
 from hasteward.domain.hosts.container import LABEL_PREFIX
 from hasteward.domain.reading import Absent, Known, Reading, Unread
 from hasteward.domain.snapshots.gaps import truncate_text
+from hasteward.domain.snapshots.listing import manifest_path
 from hasteward.domain.suggestion import Flags
 from hasteward.ports.request import Confirmation
-from hasteward_monitoring.listings import Listings
+from hasteward_monitoring.listings import Listings, RepositoryContents
 from hasteward_monitoring.scheduling.evidence import Evidence, Fact, PointInTime, Stored, StoredAs
 from hasteward_monitoring.scheduling.point_in_time import NO_BASE
 from hasteward_pitr.domain.coverage import ServerWindow
@@ -130,8 +131,14 @@ def check_recovery(
         return RecoveryCheck()
     # a run of its own, because many clusters are checked at once, and its warnings would repeat the answer
     run = Execution("get status", world, Confirmation())
+    listings = listings or Listings(run, _CHECK_SECONDS)
     try:
-        check = call_with_timeout(partial(_check, run, request, listings, wanted=wanted), _CHECK_SECONDS)
+        # Without its cache, restic needs minutes for the index of years. It has a stall timeout of its own.
+        check = call_with_timeout(
+            partial(_check, run, request, listings, wanted=wanted),
+            _CHECK_SECONDS,
+            extension=lambda: _CHECK_SECONDS - listings.idle_seconds(),
+        )
     except TimeoutError:
         check = RecoveryCheck("recovery.window", f"no answer within {_CHECK_SECONDS} s", unread=True)
     finally:
@@ -144,13 +151,17 @@ def check_recovery(
 
 
 def _check(
-    run: Execution, request: ClusterRequest, listings: Listings | None, *, wanted: bool | None
+    run: Execution, request: ClusterRequest, listings: Listings, *, wanted: bool | None
 ) -> RecoveryCheck:
     """Ask the engine for the window of recovery, and classify its answer."""
     unsupported = _UNSUPPORTED if wanted else RecoveryCheck(window=_NO_RECOVERY)
     archives = False
-    # Saved logs give a window too. To take them for an archive would demand one after they are retired.
-    has_saved_logs = any(contents.chains.get(str(request.cluster)) for contents in listings or ())
+    name = str(request.cluster)
+
+    def has_saved_logs() -> bool:
+        # Saved logs give a window too. To take them for an archive would demand one after they are retired.
+        return any(contents.chains.get(name) for contents in listings)
+
     try:
         engine = run.plugins.engine(request.cluster.engine)
         layout = engine.layout(request.options)
@@ -163,6 +174,8 @@ def _check(
         may_skip = engine.supports("skip_reason")
         if may_skip and engine.hooks.skip_reason(context=context, cluster=request.cluster):
             return RecoveryCheck()  # a standby: the primary's machine checks the archive
+        if not layout.has_base_backups:
+            _prefetch_manifest(listings, name)
         options = _monitoring_options(run, request, listings)
         window = engine.hooks.recovery_window(context=context, cluster=request.cluster, options=options)
     except _UnreadBackupsError:
@@ -172,14 +185,14 @@ def _check(
         is_verdict = isinstance(error, Refused) and error.code.startswith("recovery.")
         # Other errors, such as a failed login, say nothing about an archive.
         has_logs = isinstance(error, Untried) or (is_verdict and error.code != _OFF)
-        if has_saved_logs and error.code in NO_BASE:
+        if error.code in NO_BASE and has_saved_logs():
             has_logs = False
         return RecoveryCheck(
             error.code, error.message, error.hint, unread=not is_verdict, has_archive=archives and has_logs
         )
     if window is None:
         return unsupported
-    has_archive = archives and (window.archived is not None or not has_saved_logs)
+    has_archive = archives and (window.archived is not None or not has_saved_logs())
     return _check_of_window(window, run.recorder.clean, has_archive=has_archive)
 
 
@@ -198,14 +211,29 @@ def _check_of_window(
     )
 
 
-def _monitoring_options(
-    run: Execution, request: ClusterRequest, listings: Listings | None
-) -> RecoveryOptions:
+def _prefetch_manifest(listings: Listings, cluster: str) -> None:
+    """Let restic read the newest backup's manifest while the saved logs are decoded and the server is asked.
+
+    Without saved logs, the server may keep none, and the engine would not ask for a backup.
+    """
+    contents = _with_newest_backup(listings, cluster)
+    if contents and cluster in contents.chains and (newest := contents.backups[cluster][0]).proven:
+        path = manifest_path(newest.snapshot.path)
+        listings.repository_of(contents).prefetch("read_small", newest.manifest_id, path)
+
+
+def _with_newest_backup(
+    repositories: Iterable[RepositoryContents], cluster: str
+) -> RepositoryContents | None:
+    holding = (contents for contents in repositories if contents.backups.get(cluster))
+    return max(holding, key=lambda contents: contents.backups[cluster][0].snapshot.time, default=None)
+
+
+def _monitoring_options(run: Execution, request: ClusterRequest, listings: Listings) -> RecoveryOptions:
     """Return options that give the engine the cluster's newest backups and its newest saved logs.
 
     Mostly both are in one repository. It is not listed again.
     """
-    listings = listings or Listings(run, _CHECK_SECONDS)
     repositories = list(listings)
     name = str(request.cluster)
 
@@ -222,9 +250,7 @@ def _monitoring_options(
         return options_at(newest.location).chains()
 
     def backups() -> Iterable[RestoreSource]:
-        holding = [contents for contents in repositories if contents.backups.get(name)]
-        if holding:
-            newest = max(holding, key=lambda contents: contents.backups[name][0].snapshot.time)
+        if newest := _with_newest_backup(repositories, name):
             return options_at(newest.location).backups()
         if not repositories or any(contents.unread for contents in repositories):
             raise _UnreadBackupsError("its backups cannot be read")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING, ClassVar, NamedTuple
@@ -125,32 +126,44 @@ class StatusRequest:
         If Kubernetes cannot be read, that error is only raised if the machine has no clusters or jobs itself.
         """
         named = dict(machine.named) if machine else {}
-        try:
-            data, evidence = self._survey_kubernetes(run, machine)
+        with machine.reading() if machine else nullcontext():
+            try:
+                data, evidence = self._survey_kubernetes(run, machine)
+            except HastewardError as error:
+                return self._survey_without_kubernetes(run, machine, error)
+            rows = self._add_named_clusters(run, data.clusters, named)
             if machine:
                 evidence += machine.evidence([item.subject for item in evidence])
-        except HastewardError as error:
-            # A plain host: it has no Kubernetes, and the user has named neither a kubeconfig nor a context.
-            has_no_kubernetes = error.code in NO_KUBERNETES and self.access == Access()
-            evidence = []
-            if machine and (has_no_kubernetes or named):
-                evidence = machine.evidence(None)
-            if not named and not _has_local_work(evidence):
-                if machine and has_no_kubernetes:
-                    machine.explain(error)
-                raise
-            failure = UnlistedData("Kubernetes", asked=True, reason=error.message, next=error.hint)
-            unlisted = () if has_no_kubernetes else (failure,)
-            data = StatusData(clusters=(), unlisted=unlisted, time=run.clock.now())
-        rows = self._add_named_clusters(run, data.clusters, named)
         evidence += _interrupted_repairs_of_named(run, rows, named)
         return _complete_status(replace(data, clusters=rows), evidence, machine)
 
+    def _survey_without_kubernetes(
+        self, run: Execution, machine: LocalMachine | None, error: HastewardError
+    ) -> StatusData:
+        """Assess this machine. If it has no clusters or jobs, raise the `error` of Kubernetes."""
+        # A plain host: it has no Kubernetes, and the user has named neither a kubeconfig nor a context.
+        has_no_kubernetes = error.code in NO_KUBERNETES and self.access == Access()
+        if machine is None or not (has_no_kubernetes or machine.named):
+            raise error
+        failure = UnlistedData("Kubernetes", asked=True, reason=error.message, next=error.hint)
+        data, evidence = self._survey_machine(run, machine)
+        if not machine.named and not _has_local_work(evidence):
+            machine.explain(error)
+            raise error
+        unlisted = () if has_no_kubernetes else (failure,)
+        return _complete_status(replace(data, unlisted=unlisted), evidence, machine)
+
     def of_machine(self, run: Execution, machine: LocalMachine) -> StatusData:
         """Judge this machine and its named clusters, without listing the clusters of Kubernetes."""
+        with machine.reading():
+            data, evidence = self._survey_machine(run, machine)
+        return _complete_status(data, evidence, machine)
+
+    def _survey_machine(self, run: Execution, machine: LocalMachine) -> tuple[StatusData, list[Evidence]]:
+        """Return the rows of the named clusters, and the evidence. They are triaged while restic lists."""
         rows = self._add_named_clusters(run, (), machine.named)
         evidence = [*machine.evidence(None), *_interrupted_repairs_of_named(run, rows, machine.named)]
-        return _complete_status(StatusData(rows, (), run.clock.now()), evidence, machine)
+        return StatusData(rows, (), run.clock.now()), evidence
 
     def _survey_kubernetes(
         self, run: Execution, machine: LocalMachine | None
