@@ -78,6 +78,8 @@ def _main(arguments: list[str], world: World | None, *, owns_process: bool) -> i
         return invocation
     _require_linux(invocation)
     gc.freeze()  # the modules stay, so no collection needs to look at them
+    if owns_process:
+        gc.set_threshold(50_000)  # by default, years of snapshots are examined again and again
     gc.enable()
     if isinstance(invocation, parser.Contributed):
         # This command of a plugin parses its arguments itself.

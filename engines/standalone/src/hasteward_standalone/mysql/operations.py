@@ -177,7 +177,9 @@ class Operations(DatabaseOperations):
         from hasteward_sql import mysql
 
         server = self._server(self.place())
-        return mysql.window(self.context, self.cluster, server, options, site=self._scratch_site(options))
+        # Monitoring asks for no scratch server, whose modules take long to import.
+        site = None if options.monitoring else self._scratch_site(options)
+        return mysql.window(self.context, self.cluster, server, options, site=site)
 
     def changes(
         self, since: datetime, rows: int, options: RecoveryOptions | None = None

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, ClassVar
 from hasteward.app.output.document import Result
 from hasteward.domain.errors import InvalidInput, NotInRepository
 from hasteward.domain.recovery.named import snapshot_by_id
-from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter, entries
+from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter, entries, manifest_path
 from hasteward.domain.snapshots.tags import SnapshotType
 from hasteward.domain.suggestion import Suggestion
 from hasteward.pipelines.snapshots.catalog import require_one_cluster
@@ -85,6 +85,8 @@ class DiffRequest:
         snapshots = opened_listing(repository, self.repository.location)
         pair = self._choose_pair(entries(snapshots, run.clock.now()))
         older, newer = sorted(pair, key=lambda entry: entry.position)
+        if newer.proven:
+            repository.prefetch("read_small", newer.manifest_id, manifest_path(newer.snapshot.path))
         before = manifest_of(repository, older)
         after = manifest_of(repository, newer)
         sizes_before = catalog_numbers(before, "sizes")
