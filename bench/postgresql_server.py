@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import os
+import re
 import subprocess
-from collections.abc import Iterator
+import time
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from pathlib import Path
 
 from distant_host import distant_host, distant_port
-from measure import run
+from measure import Taken, run
 from repositories import Repositories, repositories
 
 from hasteward_lab.lab import Lab
@@ -19,6 +22,8 @@ from hasteward_lab.programs import postgres_bin
 WHERE = ("-e", "standalone", "-n", "bench", "-c", "pg", "--db-type", "postgres")
 #: pg_dump locks every table, and the default has room for a few thousand.
 MANY_LOCKS = "-c max_locks_per_transaction=2048"
+#: what the server logs of a COPY, after the seconds since 1970
+LOGGED_COPY = re.compile(r"^([\d.]+) LOG:  statement: COPY .* FROM stdin", re.MULTILINE)
 #: the rows and indexes of each table
 CONTENT = """
 SELECT relname, query_to_xml(format('SELECT count(*) FROM %I', relname), false, true, ''),
@@ -77,6 +82,17 @@ class Server:
         if self.lab:
             ask = "SELECT bool_and(replay_lsn >= pg_current_wal_flush_lsn()) FROM pg_stat_replication"
             self.lab.wait(lambda: self.psql(ask) == "t\n", timeout=300)
+
+    def first_row(self, restore: Callable[[], object]) -> Taken:
+        """Run a restore, and return only the time until its first COPY. The server must be on this host."""
+        log = Path(self.psql("SHOW unix_socket_directories").strip(), "log")
+        logging = "ALTER SYSTEM SET log_statement = mod; ALTER SYSTEM SET log_line_prefix = '%n ';"
+        self.psql(f"{logging} SELECT pg_reload_conf();")
+        begun = time.time()
+        restore()
+        self.psql("ALTER SYSTEM RESET ALL; SELECT pg_reload_conf();")
+        copies = map(float, LOGGED_COPY.findall(log.read_text(errors="replace")))
+        return Taken(min(moment for moment in copies if moment > begun) - begun, cpu=0, processes=0)
 
     @property
     def dump(self) -> str:

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import partial
 
 from postgresql_server import MANY_LOCKS, Server, started
-from round_trip import Tool, by_hand, files_of, ours, round_trip, shell_tool
+from round_trip import PIPE, Tool, by_hand, files_of, ours, round_trip, shell_tool
 from shapes import ORDERS, POSTGRESQL, application, tiny_tables
 from trial import Comparison, Trial
 
@@ -19,6 +20,17 @@ def two_jobs(server: Server) -> Tool:
         "`-j2`",
         back_up=f"{dump} && restic backup -q {files}",
         restore=f"restic restore -q latest:{files} --target {files} && {load}",
+    )
+
+
+def first_row(trial: Trial, server: Server, data: str) -> Iterator[Comparison]:
+    """The pipe loads its first row as soon as restic has opened the repository."""
+    yield from trial.against(
+        f"first row of a restore, {data}",
+        partial(server.first_row, ours(server, *server.restore_arguments())),
+        PIPE,
+        partial(server.first_row, by_hand(server, f"restic dump latest /stdin | {server.load}")),
+        server.drop,
     )
 
 
@@ -41,6 +53,7 @@ def comparisons(trial: Trial) -> Iterator[Comparison]:
         megabytes = trial.amount(small=1, usual=400)
         server.fill(application(trial.random(), POSTGRESQL, megabytes))
         yield from round_trip(trial, server, f"{megabytes:,} MB", two_jobs(server))
+        yield from first_row(trial, server, f"{megabytes:,} MB")
         count = trial.amount(small=2, usual=50)
         server.fill(application(trial.random(), POSTGRESQL, 0.5), count)
         yield from round_trip(trial, server, f"{count} databases")
