@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import shlex
 import shutil
+import time
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
@@ -12,6 +13,7 @@ from typing import Any
 import pytest
 
 from hasteward import HostRef, RunFailed, Unproven
+from hasteward_lab.conformance import Hasteward, cheap_repository
 from hasteward_sql.postgresql.facts.quoting import literal
 
 from tests.engines.sql.postgresql.support.postgres_kit import Postgres, exported
@@ -40,12 +42,12 @@ def add_databases(server: Postgres, names: str) -> None:
     server.psql("".join(f"CREATE DATABASE {name} TEMPLATE app STRATEGY file_copy;" for name in names))
 
 
-def instead_of_pg_dump(keeper: Any, server: Postgres, folder: Path, script: str) -> None:
-    """Run `script` in place of the first pg_dump of database b. It may call ``real`` and ``sql``."""
+def instead_of_pg_dump(keeper: Any, server: Postgres, folder: Path, script: str, of: str = "b") -> None:
+    """Run `script` in place of the first pg_dump `of` a database. It may call ``real`` and ``sql``."""
     (folder / "pg_dump").write_text(f"""#!/bin/sh
 sql() {{ PGOPTIONS= PGPASSWORD={shlex.quote(PASSWORD)} psql -Xq -U postgres "$1" -c "$2" >&2 </dev/null; }}
 real() {{ {server.programs}/pg_dump "$@"; }}
-case "$*" in *"dbname='b'"*) if mkdir {folder}/done 2>/dev/null; then {script}; exit; fi ;; esac
+case "$*" in *"dbname='{of}'"*) if mkdir {folder}/done 2>/dev/null; then {script}; exit; fi ;; esac
 echo 'a warning about another database' >&2
 real "$@"
 """)
@@ -156,6 +158,39 @@ def test_a_failed_pg_dump_is_reported_with_its_own_status_and_words(
 
     assert failed.value.message == f"the dump of database b in {keeper.via} exited with 7: out of luck"
     assert keeper.repository.listed == []
+
+
+@pytest.mark.long
+@pytest.mark.sweep(2)
+@pytest.mark.parametrize("database", ["app", "d", "f"])
+@pytest.mark.parametrize(
+    "script",
+    ["{wait}", 'real "$@" | {{ head -c 200; {wait}; }}', 'real "$@"; {wait}'],
+    ids=["before", "within", "after"],
+)
+def test_killed_at_a_shared_dump_it_saves_nothing_leaves_nothing_and_the_next_run_works(
+    app: Postgres, keeper: Any, tmp_path: Path, script: str, database: str
+) -> None:
+    add_databases(app, "bcdef")
+    reached = tmp_path / "reached"
+    instead_of_pg_dump(keeper, app, tmp_path, script.format(wait=f"touch {reached}; sleep 600"), of=database)
+    where = ("-e", "standalone", "-c", "pg", "--db-type", "postgres", "--via", shlex.join(keeper.via.prefix))
+    backup = ("backup", *where, "--secret-file", keeper.options["secret_file"])
+    with Hasteward.at(tmp_path) as tool:
+        cheap_repository(tool.repository)
+        process = tool.start(*backup)
+        while not reached.exists():
+            assert process.poll() is None, process.communicate()
+            time.sleep(0.05)
+
+        process.kill()
+
+        process.communicate()
+        tool.leaves_nothing_running()
+        assert app.psql("SELECT query FROM pg_stat_activity WHERE application_name ~ '^hasteward'") == ""
+        assert tool.backups() == []
+        assert "small databases, proven complete" in tool.said(*backup, "--verbose")
+        assert [entry["proven"] for entry in tool.backups()] == [True]
 
 
 def test_a_byte_that_changes_on_the_way_saves_nothing(app: Postgres, keeper: Any) -> None:

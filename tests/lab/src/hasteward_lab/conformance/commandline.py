@@ -153,7 +153,7 @@ class Hasteward:
         listed: list[dict[str, Any]] = self.json("get", "backups")["backups"]
         return listed
 
-    def left_running(self, lab: Lab) -> list[str]:
+    def left_running(self, lab: Lab | None) -> list[str]:
         """List hasteward's leftover processes, on the host and in the pods.
 
         A host process counts if its arguments or environment mention this command line's folder.
@@ -169,11 +169,12 @@ class Hasteward:
                 continue
             if is_ours and state != "Z" and int(process.name) != os.getpid():
                 leftovers.append(cmdline.replace(b"\0", b" ").decode(errors="replace"))
-        for pod in lab.pods:
-            leftovers += [f"{pod}: {line}" for line in lab.processes(pod) if "hasteward" in line]
+        if lab:
+            for pod in lab.pods:
+                leftovers += [f"{pod}: {line}" for line in lab.processes(pod) if "hasteward" in line]
         return leftovers
 
-    def leaves_nothing_running(self, lab: Lab) -> None:
+    def leaves_nothing_running(self, lab: Lab | None = None) -> None:
         """Assert that no process is left after the promised ten seconds."""
         deadline = time.monotonic() + _ENDS_WITHIN
         leftovers = self.left_running(lab)
