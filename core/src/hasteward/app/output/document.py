@@ -64,7 +64,7 @@ def stamp(moment: datetime) -> str:
 
 
 @cache
-def _keys(kind: Any) -> list[tuple[str, str]]:
+def _keys(kind: type) -> list[tuple[str, str]]:
     """Return the key in JSON and the name of each field of a dataclass."""
     return [(camel(field.name), field.name) for field in dataclasses.fields(kind)]
 
@@ -72,7 +72,8 @@ def _keys(kind: Any) -> list[tuple[str, str]]:
 def _json_compatible(value: Any) -> Any:
     """Convert a value that `json` cannot encode. Keys of mappings are data and stay as they are."""
     if dataclasses.is_dataclass(value):
-        return {key: getattr(value, name) for key, name in _keys(type(value))}
+        kind: type = type(value)
+        return {key: getattr(value, name) for key, name in _keys(kind)}
     if isinstance(value, datetime):
         return stamp(value)
     if isinstance(value, Mapping):

@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 
 from hasteward.domain.snapshots.verdict import VerdictResult
+from hasteward.testing import FakeRepository
 from hasteward_restic.program import find_program
 
 from tests.engines.standalone.support import standalone_kit
@@ -83,7 +84,7 @@ def test_many_databases_take_as_many_processes_as_few(
 
     def processes_for(count: int) -> tuple[int, int]:
         add_databases(site, count)
-        streamed.repository = standalone_kit.FakeRepository()
+        streamed.repository = FakeRepository()
         assert streamed.backup().sections == 1 + 2 * count
         to_save = started()
         streamed.restore(into=str(tmp_path / f"copy-{count}"))

@@ -65,7 +65,7 @@ class ExtractedDatabases:
         full = {path: f"{folder}/{path}".removesuffix("/") for path in ("", *paths, *all_ancestors(paths))}
         found = read_statuses(context, where, full.values())
         kinds = {path: stat.S_IFMT(found[name].mode) for path, name in full.items() if name in found}
-        statuses = {}
+        statuses: dict[str, Status] = {}
         for path in paths:
             if kinds.get(path) == stat.S_IFREG and all(
                 kinds.get(up) == stat.S_IFDIR for up in ancestors(path)
