@@ -15,6 +15,9 @@ from pathlib import Path
 from machine import metered
 from measure import Taken
 
+#: between two requests for a page that is not complete
+RENEWAL_SECONDS = 0.25
+
 
 def configured(folder: Path, environment: Mapping[str, str], sections: str) -> dict[str, str]:
     """Write a configuration file for the repository of this environment. Return what leads to the file."""
@@ -39,6 +42,17 @@ class Console:
         data = None if body is None else json.dumps(body).encode()
         with urllib.request.urlopen(urllib.request.Request(self.url + path, data, headers)) as answer:  # noqa: S310 (ours)
             return answer.read()
+
+    def page(self, path: str) -> str:
+        """Return a page once no part of it is awaited."""
+        while "data-waiting" in (page := self.call(path).decode()):
+            time.sleep(RENEWAL_SECONDS)
+        return page
+
+    def wait_until_read(self) -> None:
+        """Wait for the end of the first reading of the repositories and the clusters."""
+        while json.loads(self.call("/api/v1/overview"))["time"] is None:
+            time.sleep(RENEWAL_SECONDS)
 
     def carry_out(self, action: str, cluster: str, **form: str) -> Taken:
         """Ask for a plan, confirm it, and follow the run to its end."""
