@@ -57,6 +57,7 @@ except (OSError, sqlite3.Error) as error:
 #: Then it finds out who runs which SQLite. The databases are numbered from 1, and are its arguments too.
 #: The folder's name has the process id, so that a later run can remove what a killed one has left.
 _PREPARE = rf"""die() {{ echo "$1" >&2; exit "${{2:-1}}"; }}
+trap 'exit 1' TERM
 next_path && python=$1 code=$p d= || exit
 set --
 while next_path && read -r u; do set -- "$@" "$p"; eval "path$#=\$p uri$#=\$u"; done
@@ -83,7 +84,6 @@ if ! "$python" -I -c 'import sqlite3' 2>/dev/null; then
   done
 fi
 trap 'trap "" TERM; rm -rf -- "$d"' EXIT
-trap 'exit 1' TERM
 fresh() {{
   cd / && rm -rf -- "$d"
   d=$(mktemp -d "$t/hasteward-sqlite.$$.XXXXXX") && cd -- "$d" || exit {_NONE_POSSIBLE}
@@ -156,7 +156,7 @@ attempt() { # the numbers of the databases: with a WAL in use, other live ones, 
   for n in $3; do take "$n"; [ ! -s "$kept-wal" ] || die "its WAL could not be applied to the copy"; done
 }
 n=0 all= shared= plain= resting=
-for version in $(head -q -c 19 -- "$@" 2>/dev/null | od -An -v -tu1 |
+for version in $(trap 'exit 1' TERM; head -q -c 19 -- "$@" 2>/dev/null | od -An -v -tu1 |
   awk -v files=$# '{ for (i = 1; i <= NF; i++) byte[++n] = $i }
     END { for (i = 1; i <= files; i++) print byte[19 * i] + 0 }'); do
   n=$((n + 1)) all="$all $n"
