@@ -207,6 +207,11 @@ def test_a_changed_or_forged_dump_in_a_shared_session_changes_nothing(shops: tup
         with pytest.raises((RunFailed, Unproven), match=r"the load of database shop[01] |within a statement"):
             keeper.restore(*SHOPS[:4])
 
+    keeper.repository.files.update(stored)
+    change_the_end(keeper, "shop1", b"SELECT 1 / 0;", with_digest=True)
+    with pytest.raises(RunFailed, match=r"^the load of database shop1 in .* exited with 3: psql:\S+ ERROR"):
+        keeper.restore(*SHOPS[:4])
+
     assert server.psql(OURS) == ""
 
 

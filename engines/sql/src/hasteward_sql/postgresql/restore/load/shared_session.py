@@ -101,14 +101,18 @@ def _part(database: DatabaseLoader, dump: bytes, key: str, *, is_first: bool) ->
 
 def _explained(error: RunFailed, databases: Sequence[DatabaseLoader], parts: Sequence[bytes]) -> RunFailed:
     """Return the error as that of the database whose part of the script has the line that psql names."""
-    numbers = _LINE.findall(error.program_stderr)
-    if not numbers:
+    mentions = list(_LINE.finditer(error.program_stderr))
+    if not mentions:
         # A long row has pushed the line out of what is kept of the output.
         names = " or ".join(database.item.dumped_as for database in databases)
         return databases[0].explained(error, ObjectLines(databases[0].item.entry["encoding"]), name=names)
     lines_before = [0, *accumulate(part.count(b"\n") for part in parts[:-1])]
-    failed = bisect_left(lines_before, int(numbers[-1])) - 1
+    failed = bisect_left(lines_before, int(mentions[-1][1])) - 1
     database = databases[failed]
     lines = ObjectLines(database.item.entry["encoding"], skipped=-lines_before[failed])
     deque(lines.follow([parts[failed]]), maxlen=0)
-    return database.explained(error.reworded(task=f"the load of database {database.item.dumped_as}"), lines)
+    task = f"the load of database {database.item.dumped_as}"
+    # The output begins with the reports of the databases before it.
+    start = next(mention.start() for mention in mentions if int(mention[1]) > lines_before[failed])
+    stderr = error.program_stderr[start:]
+    return database.explained(error.reworded(task=task, stderr=stderr), lines)
