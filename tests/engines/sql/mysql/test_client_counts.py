@@ -79,6 +79,10 @@ def add_programs(server: Any, names: list[str]) -> None:
         )
 
 
+def routine_grants(server: Any) -> list[str]:
+    return sorted(line for line in server.sql("SHOW GRANTS FOR PUBLIC").splitlines() if "EXECUTE" in line)
+
+
 @pytest.fixture
 def empty(mariadb: Any, steward: Any) -> Iterator[Any]:
     steward.tuning = replace(steward.tuning, parallel=2)
@@ -121,8 +125,24 @@ def test_a_schema_whose_view_has_to_wait_does_not_hold_up_the_others(empty: Any,
     steward.undo()
     assert empty.content(*names) == spoilt
     empty.sql("".join(f"DROP DATABASE {name};" for name in names))
+    granted = routine_grants(empty)  # They outlast their schemas.
     steward.restore()
     assert empty.content(*names) == good
+    assert routine_grants(empty) == granted
+    assert any("`b`.`f`" in grant for grant in granted)
+
+
+def test_routines_whose_names_are_not_ascii_keep_their_grants(empty: Any, steward: Any) -> None:
+    add_programs(empty, ["dü", "сад"])
+    empty.sql("CREATE PROCEDURE `dü`.`größe`() DO 1; GRANT EXECUTE ON PROCEDURE `dü`.`größe` TO PUBLIC")
+    granted = routine_grants(empty)
+    steward.backup()
+
+    steward.restore()
+    assert routine_grants(empty) == granted
+    steward.undo()
+    assert routine_grants(empty) == granted
+    assert len(granted) == 3
 
 
 def assert_same_together_as_alone(steward: Any, names: list[str]) -> None:

@@ -371,8 +371,8 @@ class _Restore:
                 self._record_change()
             try:
                 publish(context, server, waiting, triggered)
-                activations = [Activation(name, definitions[name], journal=name) for name in fresh]
-                pending_views |= activate(context, server, activations, new=True)
+                activations = [Activation(name, definitions[name], journal=name, new=True) for name in fresh]
+                pending_views |= activate(context, server, activations)
             finally:
                 finish_swaps(context, server, self._replacing, pending_views)
             self._remove_barriers(triggered)

@@ -165,8 +165,8 @@ def _keeping_live_triggers(server: Server, programs: bytes, live: Schema) -> byt
 class Activation:
     """The definitions in `marks` are to replace the stored programs and views of `schema`.
 
-    The `spared` objects are left alone. The schema gets the character set and comment of the schema `like`.
-    The marker table of `journal` records the restore.
+    The `spared` objects are left alone, as is every existing object of a `new` schema. The schema gets the
+    character set and comment of the schema `like`. The marker table of `journal` records the restore.
     """
 
     schema: str
@@ -174,6 +174,7 @@ class Activation:
     journal: str
     like: str = ""
     spared: Collection[Title] = ()
+    new: bool = False
 
     @property
     def has_definitions(self) -> bool:
@@ -202,19 +203,15 @@ class _Script:
         return self.clear + self.programs + b"\n"
 
 
-def activate(
-    context: EngineContext, server: Server, activations: Sequence[Activation], *, new: bool = False
-) -> dict[str, bytes]:
+def activate(context: EngineContext, server: Server, activations: Sequence[Activation]) -> dict[str, bytes]:
     """Replace the stored programs and views of schemas, in one session if none fails. Safe to repeat.
-
-    Every existing object of `new` schemas is left alone.
 
     Return, by schema, the views that are left for `complete_views`: one of them refers to something that does
     not exist yet, perhaps in a schema that is restored later, or is rejected and may be skipped.
     """
     views = {each.schema: each.marks.get("views", b"") for each in activations}
-    needed = [each for each in activations if each.has_definitions or not new]
-    waiting = _scripts(context, server, needed, new=new)
+    needed = [each for each in activations if each.has_definitions or not each.new]
+    waiting = _scripts(context, server, needed)
     if len(waiting) == 1:
         schema = waiting[0].activation.schema
         return {} if _load_alone(context, server, waiting[0]) else {schema: views[schema]}
@@ -233,9 +230,13 @@ def activate(
 
 
 def _scripts(
-    context: EngineContext, server: Server, activations: Sequence[Activation], *, new: bool = False
+    context: EngineContext, server: Server, activations: Sequence[Activation], *, again: bool = False
 ) -> list[_Script]:
-    """Return the scripts of those `activations` that have anything to do, for the schemas as they are now."""
+    """Return the scripts of those `activations` that have anything to do, for the schemas as they are now.
+
+    `again` means that their scripts have failed midway. The routines that these have created in a new schema
+    stay, because the server would drop their grants with them.
+    """
     names = {name for each in activations for name in (each.schema, each.like)}
     schemas = read_schemas(context, server, *sorted(names)) if names else {}
     scripts = []
@@ -244,8 +245,11 @@ def _scripts(
         programs = unwrapped(strip_sandbox(each.marks.get("programs", NO_PROGRAMS)))
         views = with_allowed_definers(server, strip_sandbox(each.marks.get("views", NO_VIEWS)))
         spared = each.spared
-        if new:
-            spared = _titles_of(live)
+        if each.new:
+            spared = {
+                *spared,
+                *((kind, name) for kind, name in _titles_of(live) if kind != "view" or not again),
+            }
             programs = without(programs, spared)
             views = without(views, spared)
         programs = _without_orphaned_triggers(context, server, live, programs)
@@ -279,7 +283,8 @@ def _load_together(context: EngineContext, server: Server, scripts: Sequence[_Sc
 
 def _start_again(context: EngineContext, server: Server, activation: Activation) -> bool:
     """Run an activation whose script has failed midway. Return whether the schema has got its views."""
-    return all(_load_alone(context, server, each) for each in _scripts(context, server, [activation]))
+    scripts = _scripts(context, server, [activation], again=True)
+    return all(_load_alone(context, server, each) for each in scripts)
 
 
 def _load_alone(context: EngineContext, server: Server, sql: _Script) -> bool:

@@ -35,18 +35,28 @@ def read_routine_grants(
     if with_routines and server.sees_accounts:
         columns = ("Db", "User", "Host", "Routine_type", "Routine_name", "Proc_priv")
         rows = server.rows(context, f"SELECT {', '.join(map(as_hex, columns))} FROM mysql.procs_priv")
-    for schema, user, host, kind, name, proc_priv in rows:
+    for row in rows:
+        schema, user, host, kind, name, proc_priv = (_as_granted(text or "") for text in row)
         if schema not in with_routines:
             continue
-        privileges = _privilege_list(str(proc_priv))
-        routine = qualified(schema, str(name))
-        grantee = account(str(user), _grantee_host(server, host))
-        option = " WITH GRANT OPTION" if _GRANTABLE in str(proc_priv) else ""
+        privileges = _privilege_list(proc_priv)
+        routine = qualified(schema, name)
+        grantee = account(user, _grantee_host(server, host))
+        option = " WITH GRANT OPTION" if _GRANTABLE in proc_priv else ""
         statements[schema].append(f"GRANT {privileges} ON {kind} {routine} TO {grantee}{option}")
     return {name: json.dumps(grants).encode() for name, grants in statements.items()}
 
 
-def _grantee_host(server: Server, host: str | None) -> str | None:
+def _as_granted(stored: str) -> str:
+    """Return a name as its GRANT had it. The server stores the bytes of its UTF-8 as if they were latin1."""
+    try:
+        # The server's latin1 is cp1252, with that of ISO in the five gaps.
+        return b"".join(char.encode("cp1252", "ignore") or char.encode("latin-1") for char in stored).decode()
+    except UnicodeError:
+        return stored
+
+
+def _grantee_host(server: Server, host: str) -> str | None:
     """Return the host of a grantee for `account`. In MariaDB, an empty host means a role, which has none."""
     if host:
         return host
