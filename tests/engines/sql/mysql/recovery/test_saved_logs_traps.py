@@ -361,3 +361,36 @@ def test_a_replay_that_fails_names_the_time_up_to_which_a_lost_server_comes_back
 
         site.said("restore", "--at", time_of_change, "--yes")
         assert site.numbers() == "1,2"
+
+
+def test_the_changes_after_a_break_are_listed_and_not_taken_for_saved_ones(site: LoggedSite) -> None:
+    def drop(table: str) -> str:
+        site.sql(f"CREATE TABLE a.{table} (n INT); DROP TABLE a.{table}")
+        return site.gtid
+
+    def listed(*argv: str) -> list[str]:
+        return [change["subject"] for change in site.json("get", "changes", *argv)["changes"]]
+
+    saved = drop("saved")
+    site.save_logs()
+    after_the_end = moment()
+    drop("purged")
+    site.sql("FLUSH BINARY LOGS")
+    site.purge()
+    newest = drop("newest")
+
+    assert listed() == ["a.saved", "a.newest"]
+    assert listed("--since", after_the_end) == ["a.newest"]
+    assert "do not continue the saved ones" in site.said("get", "changes")
+    assert re.search(f"{newest} .* after a break.* --at ", site.refusal("--before", newest))
+    assert "of the saved binary logs" in planned(site, "--before", saved)
+
+    # The server issues the id of the saved drop again.
+    site.sql("RESET MASTER; CREATE TABLE a.again (n INT)")
+    site.sql(f"SET gtid_seq_no = {saved.split('-')[2]}; DROP TABLE a.again")
+    assert site.gtid == saved
+    assert listed() == ["a.saved", "a.again"]
+    assert "2 transactions have the id" in site.refusal("--before", saved)
+
+    site.restart()
+    assert "the server's own logs may be missing" in site.said("get", "changes")

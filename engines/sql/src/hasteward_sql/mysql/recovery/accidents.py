@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from datetime import UTC, datetime
+from itertools import chain
 from typing import NamedTuple
 
-from hasteward import EngineContext, LoggedChange, RecoveryOptions, Warned
+from hasteward import EngineContext, LoggedChange, RecoveryOptions, Refused, RunFailed, Untried, Warned
 from hasteward_sql.mysql.collect.catalog import is_ours
 from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.collect.views import OUR_DROP
@@ -20,7 +22,7 @@ from hasteward_sql.mysql.recovery.binlog.log_events import (
 )
 from hasteward_sql.mysql.recovery.binlog.reader import LogReader
 from hasteward_sql.mysql.recovery.binlog.row_counts import count_rows, mapped_table
-from hasteward_sql.mysql.recovery.log_choice import log_choices
+from hasteward_sql.mysql.recovery.log_choice import LogChoice, log_choices, logs_after_break
 from hasteward_sql.mysql.recovery.parsing.statements import effects, outline
 from hasteward_sql.mysql.recovery.route import LogCursor, format_utc
 from hasteward_sql.mysql.recovery.saved_logs import SavedLogs
@@ -59,16 +61,19 @@ def list_changes(
     """
     options = options or RecoveryOptions()
     visibility = Visibility.of(context, options, lower_case=bool(server and server.lower_case))
-    logs = log_choices(context, server, options, member)[0].logs
-    if isinstance(logs, SavedLogs):
-        text = (
-            f"these are the logs in the repository, which end at {format_utc(logs.saved.until.timestamp())}"
-        )
-        context.reporter.emit(Warned("changes.saved", text))
+    choices = log_choices(context, server, options, member)
+    logs = choices[0].logs
     start = int(since.timestamp())
-    events = _events_since(logs, start)
+    found = _logged_changes(_events_since(logs, start), logs.now, start, rows, visibility)
+    if isinstance(logs, SavedLogs):
+        end = format_utc(logs.saved.until.timestamp())
+        context.reporter.emit(
+            Warned("changes.saved", f"the logs in the repository are listed, which end at {end}")
+        )
+        if server and not options.only_saved:
+            found = chain(found, _changes_after_break(context, choices, start, rows, visibility))
     by_form: dict[int, list[tuple[int, LoggedChange]]] = {_ALWAYS_LISTED: []}
-    for order, (form, change) in enumerate(_logged_changes(events, logs.now, start, rows, visibility)):
+    for order, (form, change) in enumerate(found):
         group = form if rows > 1 else _ALWAYS_LISTED
         similar = by_form.setdefault(group, [])
         if group == _ALWAYS_LISTED or len(similar) < _ROUTINE_COUNT:
@@ -91,13 +96,58 @@ def list_changes(
     return tuple(dict.fromkeys(in_log_order))
 
 
+def times_after_break(choices: Sequence[LogChoice], transaction_id: str) -> list[int]:
+    """Return the time of each change with this id that `list_changes` finds in the server after a break."""
+    live = logs_after_break(choices)
+    if live is None or not transaction_id:
+        return []
+    visibility = Visibility.of(live.context, choices[-1].options, lower_case=bool(live.server.lower_case))
+    oldest = next(file for file, size in live.sizes.items() if size)
+    events = _events_from(live, oldest)
+    times = set()
+    with suppress(Refused, RunFailed, Untried):  # A recovery from the saved logs does not need the server's.
+        for _, change in _logged_changes(events, live.now, 0, 1, visibility):
+            if change.id == transaction_id:
+                times.add(int(change.time.timestamp()))
+    return sorted(times)
+
+
+def _changes_after_break(
+    context: EngineContext, choices: Sequence[LogChoice], start: int, min_rows: int, visibility: Visibility
+) -> Iterator[tuple[int, LoggedChange]]:
+    """Yield the changes of a server that does not continue the saved logs. Warn of what may be missing."""
+    reason = "they are off, filtered or not readable"
+    if live := logs_after_break(choices):
+        try:
+            file, begin = _file_at(live, start)
+            text = (
+                f"the server's own logs are listed too, from {format_utc(max(begin, start))} on,"
+                " but do not continue the saved ones; a recovery cannot cross that break"
+            )
+            context.reporter.emit(Warned("changes.break", text))
+            yield from _logged_changes(_events_from(live, file), live.now, start, min_rows, visibility)
+        except (Refused, RunFailed, Untried) as error:
+            reason = error.message
+        else:
+            return
+    context.reporter.emit(
+        Warned("changes.server", f"changes in the server's own logs may be missing: {reason}")
+    )
+
+
+def _file_at(logs: LogReader, time: int) -> tuple[str, int]:
+    """Return the file that was current at that time, or else the oldest, and when it begins."""
+    for file in logs.newest_first():
+        begin = logs.begins_at(file)
+        if begin < time:
+            break
+    return file, begin
+
+
 def _events_since(logs: LogReader, start: int) -> Iterator[LogEvent]:
     """Yield all events from the file that was current at time `start`. Warn if the logs begin later."""
-    for first_file in logs.newest_first():
-        begin = logs.begins_at(first_file)
-        if begin < start:
-            break
-    else:
+    first_file, begin = _file_at(logs, start)
+    if begin >= start:
         logs.context.reporter.emit(
             Warned(
                 "changes.begin",
@@ -105,6 +155,10 @@ def _events_since(logs: LogReader, start: int) -> Iterator[LogEvent]:
                 "; for earlier changes, compare backups with `hasteward diff`",
             )
         )
+    yield from _events_from(logs, first_file)
+
+
+def _events_from(logs: LogReader, first_file: str) -> Iterator[LogEvent]:
     for file in logs.since(first_file):
         yield from logs.read(file, logs.first_offset(file))
 

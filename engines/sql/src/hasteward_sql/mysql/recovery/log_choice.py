@@ -55,6 +55,12 @@ def log_choices(
     return [LogChoice(live, options), *saved]
 
 
+def logs_after_break(choices: Sequence[LogChoice]) -> BinaryLogs | None:
+    """Return the server's logs if they do not continue the saved ones, and no backup has followed those."""
+    first, last = choices[0].logs, choices[-1].logs
+    return last if isinstance(first, SavedLogs) and isinstance(last, BinaryLogs) else None
+
+
 def _successor(logs: LogReader, server: Server | None, options: RecoveryOptions) -> str:
     """Return the version of `server` if its programs are to replay the saved logs, and otherwise "".
 

@@ -32,6 +32,7 @@ from hasteward_sql.mysql.collect.catalog import SYSTEM, is_ours
 from hasteward_sql.mysql.collect.client import Flavour, Server
 from hasteward_sql.mysql.facts.doubtful_tables import check_doubts, describe_doubt
 from hasteward_sql.mysql.facts.manifest import catalog_of
+from hasteward_sql.mysql.recovery.accidents import times_after_break
 from hasteward_sql.mysql.recovery.base_backups import (
     describe_partial,
 )
@@ -89,9 +90,10 @@ def recover(
     else:
         # A recovery whose result is neither restored nor compared only warns of an unsafe log format.
         force = options.force or not options.saves
-    (logs, options), base, route = _first_route(choices, force=force)
+    unsaved = times_after_break(choices, target.before)
+    (logs, options), base, route = _first_route(choices, unsaved, force=force)
     if target.before:
-        require_unique(logs, base, target.before)
+        require_unique(logs, base, target.before, unsaved)
     route.doubts += check_left_out(route, force=restore.explicit_force if restore else force)
     plan = Plan("", ())
     if options.saves:
@@ -171,12 +173,12 @@ def _require_wanted_schemas(base: RestoreSource, route: ReplayRoute, options: Re
 
 
 def _first_route(
-    choices: Sequence[LogChoice], *, force: bool
+    choices: Sequence[LogChoice], unsaved: Sequence[int], *, force: bool
 ) -> tuple[LogChoice, RestoreSource, ReplayRoute]:
     """Return the first logs that lead to the target, with their base and route.
 
     If none do, raise the refusal of the first. The end of the logs is only ever that of the first: any other
-    would be earlier, or of another server.
+    would be earlier, or of another server. For `unsaved` see `require_unique`.
     """
     target = choices[0].options.target
     refusals = []
@@ -191,6 +193,14 @@ def _first_route(
             continue
         route.doubts += doubts
         return choice, base, route
+    first = choices[0].logs
+    if unsaved and isinstance(first, SavedLogs) and refusals[0].code == "recovery.no_such_change":
+        raise Refused(
+            f"transaction {target.before} of {format_utc(unsaved[0])} is in the server's logs, but after a"
+            f" break: the saved logs end at {format_utc(first.saved.until.timestamp())}",
+            hint="no recovery gets past that time; a backup starts a new chain",
+            code="recovery.logs_end",
+        ).with_moment("to recover all that was saved", first.saved.until)
     raise refusals[0]
 
 

@@ -6,7 +6,7 @@ cluster's domain unless ``gtid_domain_id`` differs, and Galera then issues the s
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterable
+from collections.abc import Generator, Iterable, Sequence
 from contextlib import closing, suppress
 from datetime import UTC, datetime
 
@@ -22,17 +22,19 @@ from hasteward_sql.mysql.recovery.route import LogCursor, format_utc
 _OFFERED = 5
 
 
-def require_unique(logs: LogReader, base: RestoreSource, transaction_id: str) -> None:
+def require_unique(logs: LogReader, base: RestoreSource, transaction_id: str, unsaved: Sequence[int]) -> None:
     """Raise Refused, with the time of each, if several transactions have this id.
 
     The logs are searched from the backup `base` to their end. Those of a Galera member are searched from
-    their beginning, because the transaction that the user means may precede that backup.
+    their beginning, because the transaction that the user means may precede that backup. `unsaved` are the
+    times of that id in the logs of a server that does not continue these.
     """
-    if logs.flavour is Flavour.MYSQL:
+    if logs.flavour is Flavour.MYSQL and not unsaved:
         return
     events = _all_events(logs) if catalog_of(base.manifest).get("galera") else events_after(logs, base)
     with closing(events):
         times = times_of(events, transaction_id, logs.now)
+    times += [time for time in unsaved if time not in times]
     if len(times) <= 1:
         return
     refusal = Refused(
