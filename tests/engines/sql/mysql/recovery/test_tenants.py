@@ -51,6 +51,7 @@ def site(server: LoggedSite, request: pytest.FixtureRequest) -> LoggedSite:
 
 def test_a_schema_that_the_logs_create_is_in_no_output_snapshot_or_kept_server(site: LoggedSite) -> None:
     site.said("backup")
+    moment()  # The recovered snapshot, dated at the second of its last commit, has to be the latest.
     site.sql(f"{NEIGHBOUR}; {FILL}; DELETE FROM canary.t; INSERT INTO b.t VALUES (7, '')")
     site.sql("INSERT INTO a.t VALUES (2, ''); DELETE FROM a.t WHERE n = 2")
     now = moment()
