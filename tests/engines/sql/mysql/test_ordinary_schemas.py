@@ -200,10 +200,12 @@ def test_an_aged_schema_is_restored_exactly_except_for_a_trigger_that_no_server_
         mariadb.sql("DROP ROLE high; REVOKE DELETE ON aged.* FROM low")
         spoilt, low = objects(mariadb), mariadb.sql("SHOW GRANTS FOR low")
 
-        steward.take_over()
+        lacks = steward.take_over().outcome.lacks
 
         assert set(differences(before, objects(mariadb))) == {"aged.stale"}
-        assert "restore.trigger" in steward.reporter.warnings()
+        assert [(lack.name, lack.reason) for lack in lacks] == [
+            ("trigger stale in aged", "Unknown column 'b' in 'OLD'")
+        ]
         assert mariadb.sql("SHOW GRANTS FOR low") == low
         assert "GRANT `low` TO `high`" in mariadb.sql("SHOW GRANTS FOR high")
         steward.undo()

@@ -9,9 +9,10 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from itertools import accumulate
 
-from hasteward import EngineContext, RunFailed, Warned, some_of
+from hasteward import EngineContext, Lack, LackKind, RunFailed, Warned, some_of
 from hasteward_sql.mysql.collect.catalog import Schema, read_schemas
 from hasteward_sql.mysql.collect.client import Flavour, Server
+from hasteward_sql.mysql.collect.lacks import report_lack
 from hasteward_sql.mysql.collect.views import (
     OUR_DROP,
     invalid_views_in,
@@ -295,8 +296,7 @@ def _load_alone(context: EngineContext, server: Server, sql: _Script) -> bool:
         what = f"programs and views of {schema}"
         server.load(context, [sql.before_views, views], what=what, schema=schema, short=True)
     except RunFailed as error:
-        lines_before = sql.clear.count(b"\n")
-        if remaining := _without_stale_trigger(context, schema, programs, error, lines_before=lines_before):
+        if remaining := _without_stale_trigger(context, server, sql, error):
             return _start_again(
                 context, server, replace(activation, marks={"programs": remaining, "views": views})
             )
@@ -377,26 +377,24 @@ def is_missing_object(error: RunFailed) -> bool:
     return any(number in error.message for number in _MISSING_OBJECT)
 
 
-def _without_stale_trigger(
-    context: EngineContext, schema: str, programs: bytes, error: RunFailed, *, lines_before: int
-) -> bytes:
-    """If `error` is about a trigger whose column is gone, warn and return `programs` without that trigger.
+def _without_stale_trigger(context: EngineContext, server: Server, sql: _Script, error: RunFailed) -> bytes:
+    """If `error` is about a trigger whose column is gone, report it, and return the other programs of `sql`.
 
     A server keeps such a trigger but refuses to create it, so the caller retries without it. Return b"" for
-    any other error. The trigger is found by the error's line number; the failed script had `lines_before`
-    lines ahead of `programs`.
+    any other error. The trigger is found by the error's line number.
     """
     failure = _NO_COLUMN.search(error.message)
     if failure is None:
         return b""
     failed_line, reason = failure.groups()
-    units = [unit.data for unit in scan([programs])]
-    line = lines_before
+    schema = sql.activation.schema
+    units = [unit.data for unit in scan([sql.activation.marks["programs"]])]
+    line = sql.clear.count(b"\n")
     for index, data in enumerate(units):
         line += data.count(b"\n")
         if line >= int(failed_line) and data.startswith((b"CREATE", b"/*!50003 CREATE")):
+            name = f"trigger {next(iter(trigger_tables(data)), '')} in {schema}"
             statement = " ".join(data.decode(errors="replace").split())
-            text = f"a trigger of {schema} cannot be created again ({reason}): {statement}"
-            context.reporter.emit(Warned("restore.trigger", text))
+            report_lack(context, server, Lack(LackKind.OBJECT, name, reason, f"{use(schema)}; {statement}"))
             return b"".join(units[:index] + units[index + 1 :])
     return b""
