@@ -164,7 +164,7 @@ def test_rows_that_are_written_differently_without_a_setting_of_the_source_are_n
     with configured(app, bytea_output="escape"):
         app.psql("CREATE TABLE u AS SELECT 'a'::bytea AS b", "app")
         keeper.backup()
-    lacking = """grep -qs bytea_output "$TMPDIR/one.conf" && case "$*" in *one.conf*) exit 1 ;; esac
+    lacking = """grep -qs bytea_output "$TMPDIR/try.conf" && case "$*" in *try.conf*) exit 1 ;; esac
 exec "$real" "$@" """
 
     with wrapped(app, "postgres", lacking) as folder, pytest.raises(Untried, match="not accept bytea_output"):
