@@ -100,8 +100,12 @@ def test_other_settings_get_another_login(client: Client) -> None:
     assert (first.split()[0], second.split()[0]) == (b"127.0.0.1", b"127.0.0.2")
 
 
-def test_commands_beyond_the_servers_sessions_log_in_without_a_word(client: Client) -> None:
-    answers = capture_each(client.context, [Question(client.place(), CONNECTION)] * 3)
+def test_commands_beyond_the_servers_sessions_log_in_without_a_word(client: Client, tmp_path: Path) -> None:
+    # Each keeps its session until all have one.
+    script = 'echo >>"$0"; until [ "$(wc -l <"$0")" = 3 ]; do sleep 0.02; done; exec "$@"'
+    argv = ["sh", "-c", script, str(tmp_path / "begun"), *CONNECTION]
+
+    answers = capture_each(client.context, [Question(client.place(), argv)] * 3)
 
     assert [answer.stderr for answer in answers if isinstance(answer, Captured)] == [""] * 3
     assert len({answer.stdout for answer in answers if isinstance(answer, Captured)}) == 2
