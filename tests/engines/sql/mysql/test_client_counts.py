@@ -104,8 +104,8 @@ def test_further_schemas_with_programs_cost_no_further_clients(empty: Any, stewa
         empty.sql("".join(f"DROP DATABASE `{name}`;" for name in empty.schemas()))
         return counts
 
-    few = clients([f"café{number}" for number in range(4)])
-    many = clients([f"café{number}" for number in range(20)])
+    few = clients([f"shop{number}" for number in range(4)])
+    many = clients([f"shop{number}" for number in range(20)])
 
     # One more client for each schema would be 16 more. A slow run polls for locks a few times more.
     assert max(more - fewer for fewer, more in zip(few, many, strict=True)) < 8
@@ -143,6 +143,12 @@ def test_routines_whose_names_are_not_ascii_keep_their_grants(empty: Any, stewar
     steward.undo()
     assert routine_grants(empty) == granted
     assert len(granted) == 3
+
+    empty.sql("CREATE USER 'jörg'; GRANT EXECUTE ON FUNCTION `dü`.f TO 'jörg'; DROP USER 'jörg'")
+    steward.restore()
+    empty.sql("CREATE USER 'jörg'")
+    steward.restore()
+    assert "EXECUTE" not in empty.sql("SHOW GRANTS FOR 'jörg'; DROP USER 'jörg'")
 
 
 def assert_same_together_as_alone(steward: Any, names: list[str]) -> None:

@@ -20,6 +20,7 @@ ROUTINE_GRANTS = "rights"
 _GRANTABLE = "Grant"
 #: the restored schema has no such routine
 _NO_ROUTINE = "ERROR 1305"
+_NO_ACCOUNT = "ERROR 1141"
 
 
 def read_routine_grants(
@@ -43,8 +44,26 @@ def read_routine_grants(
         routine = qualified(schema, name)
         grantee = account(user, _grantee_host(server, host))
         option = " WITH GRANT OPTION" if _GRANTABLE in proc_priv else ""
-        statements[schema].append(f"GRANT {privileges} ON {kind} {routine} TO {grantee}{option}")
+        grant = f"GRANT {privileges} ON {kind} {routine} TO {grantee}{option}"
+        if grant.isascii():
+            statements[schema].append(grant)
+        else:
+            statements[schema] += _in_effect(context, server, grantee, f" ON {kind} {routine} TO ")
     return {name: json.dumps(grants).encode() for name, grants in statements.items()}
+
+
+def _in_effect(context: EngineContext, server: Server, grantee: str, target: str) -> list[str]:
+    """Return the grants on `target` that the server shows for `grantee`.
+
+    A row with a name that is not ASCII proves nothing, because it outlasts even the drop of its account.
+    """
+    try:
+        shown = server.lines(context, f"SHOW GRANTS FOR {grantee}")
+    except RunFailed as error:
+        if _NO_ACCOUNT not in error.message:
+            raise
+        return []
+    return [grant for grant in shown if target.lower() in grant.lower()]
 
 
 def _as_granted(stored: str) -> str:
