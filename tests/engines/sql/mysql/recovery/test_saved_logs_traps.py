@@ -394,3 +394,15 @@ def test_the_changes_after_a_break_are_listed_and_not_taken_for_saved_ones(site:
 
     site.restart()
     assert "the server's own logs may be missing" in site.said("get", "changes")
+
+
+def test_an_id_that_the_server_has_issued_again_stays_ambiguous_after_a_backup(site: LoggedSite) -> None:
+    site.sql("CREATE TABLE a.saved (n INT); DROP TABLE a.saved")
+    saved = site.gtid
+    site.save_logs()
+    moment()
+    site.sql("RESET MASTER; CREATE TABLE a.again (n INT)")
+    site.sql(f"SET gtid_seq_no = {saved.split('-')[2]}; DROP TABLE a.again")
+    site.said("backup")
+
+    assert "2 transactions have the id" in site.refusal("--before", saved)

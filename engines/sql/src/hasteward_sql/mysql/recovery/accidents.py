@@ -20,6 +20,7 @@ from hasteward_sql.mysql.recovery.binlog.log_events import (
     TABLE_MAP,
     LogEvent,
 )
+from hasteward_sql.mysql.recovery.binlog.logs import BinaryLogs
 from hasteward_sql.mysql.recovery.binlog.reader import LogReader
 from hasteward_sql.mysql.recovery.binlog.row_counts import count_rows, mapped_table
 from hasteward_sql.mysql.recovery.log_choice import LogChoice, log_choices, logs_after_break
@@ -96,12 +97,12 @@ def list_changes(
     return tuple(dict.fromkeys(in_log_order))
 
 
-def times_after_break(choices: Sequence[LogChoice], transaction_id: str) -> list[int]:
-    """Return the time of each change with this id that `list_changes` finds in the server after a break."""
-    live = logs_after_break(choices)
-    if live is None or not transaction_id:
+def times_in_server(choice: LogChoice, transaction_id: str) -> list[int]:
+    """Return the time of each change with this id that `list_changes` finds, if these are a server's logs."""
+    live = choice.logs
+    if not (transaction_id and isinstance(live, BinaryLogs)):
         return []
-    visibility = Visibility.of(live.context, choices[-1].options, lower_case=bool(live.server.lower_case))
+    visibility = Visibility.of(live.context, choice.options, lower_case=bool(live.server.lower_case))
     oldest = next(file for file, size in live.sizes.items() if size)
     events = _events_from(live, oldest)
     times = set()

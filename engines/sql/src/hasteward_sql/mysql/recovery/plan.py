@@ -32,7 +32,7 @@ from hasteward_sql.mysql.collect.catalog import SYSTEM, is_ours
 from hasteward_sql.mysql.collect.client import Flavour, Server
 from hasteward_sql.mysql.facts.doubtful_tables import check_doubts, describe_doubt
 from hasteward_sql.mysql.facts.manifest import catalog_of
-from hasteward_sql.mysql.recovery.accidents import times_after_break
+from hasteward_sql.mysql.recovery.accidents import times_in_server
 from hasteward_sql.mysql.recovery.base_backups import (
     describe_partial,
 )
@@ -44,7 +44,7 @@ from hasteward_sql.mysql.recovery.base_choice import (
 )
 from hasteward_sql.mysql.recovery.binlog.mysql_events import is_transaction_id
 from hasteward_sql.mysql.recovery.binlog.reader import LogReader
-from hasteward_sql.mysql.recovery.log_choice import LogChoice, log_choices
+from hasteward_sql.mysql.recovery.log_choice import LogChoice, log_choices, logs_after_break
 from hasteward_sql.mysql.recovery.repeated_ids import require_unique
 from hasteward_sql.mysql.recovery.route import ReplayRoute, format_utc, no_such_change
 from hasteward_sql.mysql.recovery.run import run_recovery, scratch_bytes
@@ -90,8 +90,10 @@ def recover(
     else:
         # A recovery whose result is neither restored nor compared only warns of an unsafe log format.
         force = options.force or not options.saves
-    unsaved = times_after_break(choices, target.before)
+    unsaved = times_in_server(choices[-1], target.before) if logs_after_break(choices) else []
     (logs, options), base, route = _first_route(choices, unsaved, force=force)
+    if logs is not choices[0].logs:  # The server may have issued the id again before its newest backup.
+        unsaved = unsaved or times_in_server(choices[0], target.before)
     if target.before:
         require_unique(logs, base, target.before, unsaved)
     route.doubts += check_left_out(route, force=restore.explicit_force if restore else force)
