@@ -104,8 +104,8 @@ def test_further_schemas_with_programs_cost_no_further_clients(empty: Any, stewa
         empty.sql("".join(f"DROP DATABASE `{name}`;" for name in empty.schemas()))
         return counts
 
-    few = clients([f"shop{number}" for number in range(4)])
-    many = clients([f"shop{number}" for number in range(20)])
+    few = clients([f"café{number}" for number in range(4)])
+    many = clients([f"café{number}" for number in range(20)])
 
     # One more client for each schema would be 16 more. A slow run polls for locks a few times more.
     assert max(more - fewer for fewer, more in zip(few, many, strict=True)) < 8

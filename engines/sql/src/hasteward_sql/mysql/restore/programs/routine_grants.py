@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
+from functools import cache, partial
 
 from hasteward import EngineContext, RunFailed, Warned
 from hasteward_sql.mysql.collect.accounts import grant_mode_sql
@@ -36,6 +37,7 @@ def read_routine_grants(
     if with_routines and server.sees_accounts:
         columns = ("Db", "User", "Host", "Routine_type", "Routine_name", "Proc_priv")
         rows = server.rows(context, f"SELECT {', '.join(map(as_hex, columns))} FROM mysql.procs_priv")
+    shown_grants = cache(partial(_shown_grants, context, server))
     for row in rows:
         schema, user, host, kind, name, proc_priv = (_as_granted(text or "") for text in row)
         if schema not in with_routines:
@@ -48,22 +50,20 @@ def read_routine_grants(
         if grant.isascii():
             statements[schema].append(grant)
         else:
-            statements[schema] += _in_effect(context, server, grantee, f" ON {kind} {routine} TO ")
+            # Such a row proves nothing, because it outlasts even the drop of its account.
+            target = f" ON {kind} {routine} TO ".lower()
+            statements[schema] += [shown for shown in shown_grants(grantee) if target in shown.lower()]
     return {name: json.dumps(grants).encode() for name, grants in statements.items()}
 
 
-def _in_effect(context: EngineContext, server: Server, grantee: str, target: str) -> list[str]:
-    """Return the grants on `target` that the server shows for `grantee`.
-
-    A row with a name that is not ASCII proves nothing, because it outlasts even the drop of its account.
-    """
+def _shown_grants(context: EngineContext, server: Server, grantee: str) -> list[str]:
+    """Return the grants that are in effect for `grantee`; none if that account does not exist."""
     try:
-        shown = server.lines(context, f"SHOW GRANTS FOR {grantee}")
+        return server.lines(context, f"SHOW GRANTS FOR {grantee}")
     except RunFailed as error:
         if _NO_ACCOUNT not in error.message:
             raise
         return []
-    return [grant for grant in shown if target.lower() in grant.lower()]
 
 
 def _as_granted(stored: str) -> str:
