@@ -1,4 +1,4 @@
-"""Runs the end of the page "Disaster recovery" as written, with only restic and the databases' clients."""
+"""Runs the page "Restore without hasteward" as written, with only restic and the databases' clients."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from tests.engines.standalone.support import standalone_kit
 pytestmark = pytest.mark.servers
 
 ROOT = Path(__file__).parents[2]
-PAGE = (ROOT / "docs" / "recovery" / "disaster.md").read_text(encoding="utf-8")
+PAGE = (ROOT / "docs" / "reference" / "plain-restic.md").read_text(encoding="utf-8")
 ROWS = "SELECT count(*), sum(n), max(word) FROM t"
 FILL = "CREATE TABLE t (n int PRIMARY KEY, word text); INSERT INTO t VALUES (1, 'one'), (20, 'twenty');"
 
@@ -61,7 +61,7 @@ class Machine:
 
     @staticmethod
     def _part(title: str) -> str:
-        return PAGE.partition(f"\n### {title}\n")[2].partition("\n##")[0]
+        return PAGE.partition(f"\n## {title}\n")[2].partition("\n##")[0]
 
 
 def secret(lab: Lab, name: str) -> dict[str, str]:

@@ -119,7 +119,7 @@ class TestData(DumpConformance, RestoreConformance):
 
 @pytest.mark.timeout(3600)
 class TestManyActs(RestoreConformance):
-    """Two schemas with programs are swapped in several acts (see docs/start/concepts.md)."""
+    """Two schemas with programs are swapped in several acts (see docs/reference/guarantees.md)."""
 
     engine = plugin
     stride = sweeps.stride(5)

@@ -1,6 +1,6 @@
 """Decide which members a repair may touch. Pure: a report and a request in, targets or a refusal out.
 
-The rules are in docs/start/concepts.md. In short: data that may be the latest is never overwritten, and
+The rules are in docs/reference/guarantees.md. In short: data that may be the latest is never overwritten, and
 if that cannot be determined, the repair refuses, even with --force. The one exception is an illegible member,
 whose files were read but do not show how recent its data is: then a person may decide, and all files that are
 overwritten are captured.
