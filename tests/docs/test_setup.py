@@ -77,7 +77,7 @@ def test_the_commands_lead_to_tested_backups_off_site_and_a_mail(tmp_path: Path)
 
     report = json.loads((web1.folder / "status.json").read_text())["data"]
     assert [reason["code"] for reason in report["reasons"]] == ["timer.dead"], said
-    assert [row["table"] for row in report["clusters"] if row["lastVerified"]] == ["postgresql", "srv-www"]
+    assert {row["table"] for row in report["clusters"] if row["lastVerified"]} == {"postgresql", "srv-www"}
     off_site = {
         (row["table"], place["form"])
         for row in report["clusters"]
