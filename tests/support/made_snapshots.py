@@ -12,6 +12,7 @@ from hasteward.domain.snapshots.listing import PROOF, Snapshot, SnapshotTags, Sn
 from hasteward.domain.snapshots.manifest import Manifest
 from hasteward.domain.snapshots.pins import Pin
 from hasteward.pipelines.snapshots.manifests import encode_manifest
+from hasteward_commands.holds import Holds, release_of
 
 PATH = "db/box/dump"
 
@@ -77,3 +78,17 @@ def pin_record(pinned: Snapshot, day: float, *gap_ids: str) -> Snapshot:
     """Return the record that pins a backup because a loss was seen on `day`."""
     pin = Pin.on(pinned, at(day), "shop has gone", gap_ids)
     return record(SnapshotType.PIN, day, pin=pin.tag)
+
+
+def hold_record(
+    name: str, held: Snapshot, earlier: Sequence[Snapshot] = (), label: str = "audit", until: float = 0
+) -> Snapshot:
+    """Return the record `name` of a ``keep`` that has seen the `earlier` records. `until` is a day."""
+    hold = Holds(earlier).new_hold(name, held, label, at(until) if until else None)
+    return Snapshot(name, at(50), "record", hold.tags(held), "tree")
+
+
+def release_record(name: str, held: Snapshot, earlier: Sequence[Snapshot] = ()) -> Snapshot:
+    """Return the record `name`, which releases the holds among the `earlier` records."""
+    release = release_of(name, Holds(earlier).in_force(held, at(0)))
+    return Snapshot(name, at(40), "record", release.tags(held), "tree")

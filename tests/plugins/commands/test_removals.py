@@ -3,12 +3,19 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from datetime import timedelta
 
 import pytest
-from made_snapshots import backup, data, record
+from made_snapshots import at, backup, data, record
 
-from hasteward.domain.snapshots.listing import Snapshot, SnapshotTags, SnapshotType
-from hasteward_commands.removals import announced_removals, finished_removals, removal_records
+from hasteward.domain.snapshots.listing import Snapshot, SnapshotTags, SnapshotType, entries
+from hasteward_commands.removals import (
+    RENEWAL,
+    announced_removals,
+    finished_removals,
+    removal_deadline,
+    removal_records,
+)
 
 CHECK = record(SnapshotType.CHECK, 9)
 BACKUPS = [*backup(1), *backup(2), *backup(3)]
@@ -18,24 +25,22 @@ def removal(subject: str) -> Snapshot:
     return record(SnapshotType.REMOVAL, 9, subject=subject)
 
 
-@pytest.mark.parametrize("witness", [SnapshotType.CHECK, SnapshotType.DAMAGE, SnapshotType.VERDICT])
-def test_the_record_names_the_manifests_of_the_removed_backups(witness: SnapshotType) -> None:
-    listed = [*BACKUPS, data(4), record(witness, 9)]
+def test_the_record_names_the_manifests_of_the_removed_backups_or_else_their_data() -> None:
+    listed = [*BACKUPS, data(4), removal("of day1")]
 
     assert removal_records(listed, {"day2", "day1", "day4"}) == [
-        SnapshotTags("", "", "", SnapshotType.REMOVAL, subject="of day1+of day2")
+        SnapshotTags("", "", "", SnapshotType.REMOVAL, subject="day4+of day1+of day2")
     ]
+    assert removal_records(listed, set()) == []
 
 
-def test_no_record_is_needed_where_nothing_remembers_the_backups() -> None:
-    assert removal_records(BACKUPS, {"day1"}) == []
+def test_a_prune_may_remove_a_backup_for_half_an_hour_after_its_last_announcement() -> None:
+    listed = [*BACKUPS, replace(removal("of day1"), time=at(10)), removal("of day1+of day2")]
 
+    deadlines = [removal_deadline(listed, entry) for entry in entries(listed)]
 
-def test_a_prune_that_keeps_failing_announces_each_backup_once() -> None:
-    listed = [*BACKUPS, CHECK, removal("of day1")]
-
-    assert removal_records(listed, {"day1"}) == []
-    assert [tags.subject for tags in removal_records(listed, {"day1", "day2"})] == ["of day2"]
+    assert deadlines == [None, at(9) + timedelta(minutes=30), at(10) + timedelta(minutes=30)]
+    assert at(9) + RENEWAL < at(9) + timedelta(minutes=15)
 
 
 def test_thousands_of_backups_are_spread_over_records_that_fit_into_an_argument() -> None:

@@ -25,11 +25,23 @@ def parse_moment(text: str, now: datetime, zone: tzinfo | None, flag: str) -> da
     `zone` is the local time zone; None means this machine's. The result is in local time or, if local time is
     UTC, in the zone that was typed. Raises InvalidInput if the text is invalid, ambiguous or in the future.
     """
+    moment = parse_time(text, now, zone, flag, _FORMS)
+    if moment > now:
+        raise InvalidInput(
+            f"{flag}: {format_moment(moment)} is in the future",
+            hint="add the day or the zone: 'yesterday 23:50', '14:31 Europe/Berlin'",
+            code="time.future",
+        )
+    return moment
+
+
+def parse_time(text: str, now: datetime, zone: tzinfo | None, flag: str, forms: str) -> datetime:
+    """Like `parse_moment`, but the time may be in the future. `forms` is the hint for an invalid text."""
     text = " ".join(text.split())
     try:
         meanings = [_with_fixed_offset(moment, zone) for moment in _possible_moments(text, now, zone)]
     except ValueError, OverflowError:
-        raise InvalidInput(f"{flag}: {text!r} is not a time", hint=_FORMS, code="time.invalid") from None
+        raise InvalidInput(f"{flag}: {text!r} is not a time", hint=forms, code="time.invalid") from None
     if not meanings:
         raise InvalidInput(
             f"{flag}: {text} did not exist, because the clocks were put forward", code="time.invalid"
@@ -40,14 +52,7 @@ def parse_moment(text: str, now: datetime, zone: tzinfo | None, flag: str) -> da
             hint=f"write '{meanings[0]}' for the first, '{meanings[1]}' for the second",
             code="time.ambiguous",
         )
-    moment = meanings[0]
-    if moment > now:
-        raise InvalidInput(
-            f"{flag}: {format_moment(moment)} is in the future",
-            hint="add the day or the zone: 'yesterday 23:50', '14:31 Europe/Berlin'",
-            code="time.future",
-        )
-    return moment
+    return meanings[0]
 
 
 def _possible_moments(text: str, now: datetime, local: tzinfo | None) -> list[datetime]:

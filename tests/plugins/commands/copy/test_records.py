@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import pytest
-from made_snapshots import acceptance, at, backup, data, gap, pin_record, record
+from made_snapshots import acceptance, at, backup, data, gap, hold_record, pin_record, record, release_record
 
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotFilter, SnapshotType
-from hasteward_commands.copy.rules import missing_backups
+from hasteward_commands.copy.rules import held_backups, missing_backups, missing_holds
 
 
 def copied(source: list[Snapshot], target: list[Snapshot], since: float = 0) -> list[str]:
@@ -61,3 +63,46 @@ def test_a_pin_goes_with_a_backup_that_could_displace_the_lost_data(day: float, 
 
     assert ("pin" in copied(source, [])) is with_pin
     assert copied(source, backup(day)) == []
+
+
+def copied_with_holds(source: list[Snapshot], target: list[Snapshot], **wanted: Any) -> list[str]:
+    """Return what a copy of the backups since day 5 transfers on day 60."""
+    criteria = SnapshotFilter(**wanted)
+    missing, _ = missing_backups(source, target, criteria, at(5), held=held_backups(source, target, at(60)))
+    records = missing_holds(source, target, criteria, [each.backup for each in missing])
+    return [record.id for record in records] + [part.id for each in missing for part in each.parts]
+
+
+@pytest.mark.parametrize("kind", ["backup", "recovered", "imported"])
+def test_a_held_snapshot_is_copied_at_any_age_and_as_a_backup(kind: str) -> None:
+    source = [*backup(1, type=kind), *backup(2), hold_record("hold", data(1, type=kind))]
+
+    for wanted in ("", "backup", kind):
+        assert copied_with_holds(source, [], type=wanted) == ["hold", "of day1", "day1"]
+    assert copied_with_holds(source, [], type="diverged") == []
+    assert copied_with_holds(source, source[:2], type="backup", cluster="other") == []
+    assert copied_with_holds(source, source) == []
+
+
+def test_a_held_capture_is_no_backup() -> None:
+    source = [*backup(1, type="diverged"), hold_record("hold", data(1))]
+
+    assert copied_with_holds(source, [], type="backup") == []
+
+
+def test_an_import_is_copied_only_while_it_is_held() -> None:
+    imported = backup(6, type="imported")
+    release = release_record("release", imported[0])
+
+    assert copied_with_holds(imported, []) == ["of day6", "day6"]
+    assert copied_with_holds([*imported, release], []) == []
+    assert copied_with_holds(imported, [release]) == []
+
+
+def test_a_release_is_copied_although_the_source_has_pruned_the_backup() -> None:
+    hold = hold_record("hold", data(1))
+    release = release_record("release", data(1), [hold])
+
+    assert copied_with_holds([release], [*backup(1), hold]) == ["release"]
+    assert copied_with_holds([release], []) == []
+    assert copied_with_holds([*backup(1), hold], [*backup(1), release]) == []

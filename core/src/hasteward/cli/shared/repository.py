@@ -95,7 +95,7 @@ TYPE = per_run(
     "Only snapshots of this type.",
     short="-t",
     default="all",
-    choices=("backup", "diverged", "recovered", "all"),
+    choices=("backup", "diverged", "recovered", "imported", "all"),
 )
 SNAPSHOT = per_run(
     "snapshot",

@@ -304,7 +304,8 @@ class _UsableBackups:
     def __init__(self, listing: Sequence[SnapshotEntry]) -> None:
         self._by_path: dict[str, dict[str, SnapshotEntry]] = defaultdict(dict)
         for entry in listing:
-            if entry.proven and not entry.damaged and not entry.snapshot.is_recovered:
+            is_backup = not (entry.snapshot.is_recovered or entry.snapshot.is_imported)
+            if entry.proven and not entry.damaged and is_backup:
                 self._by_path[entry.snapshot.path][entry.snapshot.tags.run] = entry
 
     def of_run(self, path: str, run: str) -> SnapshotEntry | None:

@@ -153,8 +153,11 @@ def standing_pins(snapshots: Iterable[Snapshot], accepted: Container[str]) -> di
     """Return the pins that protect a backup until they expire, by the id of their record in `snapshots`.
 
     Left out are those whose gaps are `accepted`, and those whose every loss has recurred often enough since.
+    So are the holds of ``keep``, which have a `reason`.
     """
-    decoded = {snapshot.id: Pin.of(snapshot) for snapshot in snapshots if snapshot.tags.pin}
+    decoded = {
+        record.id: Pin.of(record) for record in snapshots if record.tags.pin and not record.tags.reason
+    }
     pins = {record: pin for record, pin in decoded.items() if pin and not pin.is_released(accepted)}
     by_part: dict[Hashable, list[tuple[Pin, PinnedPart]]] = defaultdict(list)
     for pin in pins.values():

@@ -31,6 +31,8 @@ class SnapshotType(StrEnum):
     DIVERGED = "diverged"
     #: the dump of a point-in-time recovery, or a pre-restore copy; never ``latest``, and it `expires`
     RECOVERED = "recovered"
+    #: the dump of another tool, after it has loaded; never ``latest``, and held until it is released
+    IMPORTED = "imported"
     #: a copy of a server's files, onto which its saved logs are replayed; never restored by itself
     BASE = "base"
     MANIFEST = "manifest"
@@ -45,8 +47,8 @@ class SnapshotType(StrEnum):
     RETIRED = "retired"
     #: the gaps in `settles` of the cluster in `subject` are accepted; it has no tag `engine` either
     ACCEPTED = "accepted"
-    #: a backup of the cluster in `subject` is kept after a loss (see `domain.snapshots.pins`); it has no tag
-    #: `engine`
+    #: a backup of the cluster in `subject` is kept after a loss (see `domain.snapshots.pins`) or, with a
+    #: `reason`, is held or released by a person; it has no tag `engine`
     PIN = "pin"
     #: a prune is removing the backups whose manifests are in `subject` (see `domain.snapshots.removals`);
     #: belongs to no cluster
@@ -206,6 +208,11 @@ class Snapshot:
     def is_recovered(self) -> bool:
         """Whether the snapshot is the dump of a point-in-time recovery, which does not count as a backup."""
         return self.tags.type == SnapshotType.RECOVERED
+
+    @property
+    def is_imported(self) -> bool:
+        """Whether the snapshot was made from another tool's dump, which does not count as a backup."""
+        return self.tags.type == SnapshotType.IMPORTED
 
     @property
     def expires(self) -> datetime | None:

@@ -14,6 +14,8 @@ from hasteward.domain.snapshots.listing import SnapshotFilter, SnapshotType, ent
 from hasteward.ports.request import RepositoryRequest
 from hasteward_commands.backups.saved_logs import LogPeriodData, log_periods
 from hasteward_commands.gap_output import GapData, gaps_data
+from hasteward_commands.hold_output import HoldData, holds_data
+from hasteward_commands.holds import Holds
 from hasteward_monitoring.listing_cache import opened_listing
 
 if TYPE_CHECKING:
@@ -33,6 +35,7 @@ class SnapshotData(Result):
     cluster, `predecessor` is the id of the last backup of that one. `incomplete` are the databases in it that
     a restore or a migration was changing. A recovered snapshot is dated by its last commit, and `expires`.
     `branch` names the timeline or the GTIDs that the server was on, and is empty if that was not recorded.
+    `holds` keep it from being pruned, even after it expires.
     """
 
     id: str
@@ -58,6 +61,7 @@ class SnapshotData(Result):
     gaps: tuple[GapData, ...] = ()
     expires: datetime | None = None
     branch: str = ""
+    holds: tuple[HoldData, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,6 +105,7 @@ class BackupsRequest:
         info = repository.open()
         damage = known_damage(snapshots)
         matching = [entry for entry in entries(snapshots, run.clock.now()) if wanted.matches(entry.snapshot)]
+        holds = Holds(snapshots)
         rows = tuple(
             SnapshotData(
                 id=entry.snapshot.id,
@@ -126,6 +131,7 @@ class BackupsRequest:
                 gaps=gaps_data(entry.gaps),
                 expires=entry.snapshot.expires,
                 branch=position.name if (position := BranchPosition.of(entry.snapshot.tags.branch)) else "",
+                holds=holds_data(holds.in_force(entry.snapshot, run.clock.now())),
             )
             for entry in matching
         )

@@ -14,6 +14,7 @@ from hasteward.domain.snapshots.verdict import VerdictResult
 from hasteward.domain.suggestion import Flags, Hint, Suggestion
 from hasteward.domain.units import counted, size
 from hasteward_commands.gap_text import gap_advice
+from hasteward_commands.hold_output import holds_text
 from hasteward_monitoring.prometheus import cluster_labels, gauge
 
 if TYPE_CHECKING:
@@ -84,11 +85,14 @@ def _open_gap_lines(data: BackupsData, paint: Paint, flag: str) -> Iterator[str]
 
 
 def _table(data: BackupsData, paint: Paint) -> Iterable[str]:
-    """Yield the table of snapshots. The column SELECTION appears only if a snapshot has a selection."""
+    """Yield the table of snapshots. The columns SELECTION and HELD appear only if a snapshot needs them."""
     header = ["ID", "TIME", "TYPE", "NAMESPACE", "CLUSTER", "ENGINE", "SIZE", "PROOF", "VERIFIED"]
     has_selections = any(snapshot.selection for snapshot in data.backups)
     if has_selections:
         header.append("SELECTION")
+    has_holds = any(snapshot.holds for snapshot in data.backups)
+    if has_holds:
+        header.append("HELD")
     rows = []
     for snapshot in data.backups:
         row = [
@@ -104,14 +108,17 @@ def _table(data: BackupsData, paint: Paint) -> Iterable[str]:
         ]
         if has_selections:
             row.append(", ".join(snapshot.selection))
+        if has_holds:
+            row.append(holds_text(snapshot.holds))
         rows.append(row)
     yield from table(header, rows, right=("SIZE",))
 
 
 def _type_cell(snapshot: SnapshotData) -> str:
     if snapshot.expires:
-        return f"{snapshot.reason or snapshot.type}, expires {snapshot.expires:%Y-%m-%d}"
-    if snapshot.type in {"backup", "base"}:
+        kind = snapshot.reason or snapshot.type
+        return kind if snapshot.holds else f"{kind}, expires {snapshot.expires:%Y-%m-%d}"
+    if snapshot.type in {"backup", "base", "imported"}:
         return snapshot.type
     # The file name tells the member, and whether this is its dump or its captured files.
     file_name = snapshot.path.rpartition("/")[2]

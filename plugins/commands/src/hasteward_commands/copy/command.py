@@ -43,11 +43,13 @@ def _text(data: CopyData, paint: Paint) -> Iterable[str]:
         if target.error:
             yield f"{paint.bad(target.location)}: {target.error.message}"
             yield from indented_hint(target.error.hint)
-        elif not data.dry_run or not (target.copied or target.pieces):
+        elif not data.dry_run or not (target.copied or target.pieces or target.holds):
             copied = f"{len(target.copied)} copied ({size(target.size)} uncompressed)"
             new = [copied] if target.copied else []
             if target.pieces:
                 new.append(f"{counted(target.pieces, 'piece')} of saved logs copied")
+            if target.holds:
+                new.append(f"{counted(target.holds, 'change')} to holds copied")
             existing = f", {target.there} already there" if target.there else ""
             yield f"{paint.good(target.location)}: {', '.join(new) or 'nothing new'}{existing}"
 
@@ -89,7 +91,7 @@ COMMAND = Command(
     " copied are skipped, so you can rerun an interrupted copy. Create the target with `hasteward init"
     " --from`, so that copies and direct backups are deduplicated there. Snapshots of type `recovered` are"
     " copied only with `-t recovered`. Saved logs are copied with the backups, and bring the backup that they"
-    " start from.",
+    " start from. Held and imported snapshots are copied at any age, with their holds.",
     settings=(TO, WITHIN, TYPE, ENGINE, NAME, NAMESPACE, DRY_RUN, *REPOSITORY),
     exit_codes={
         **STORE_CODES,

@@ -24,7 +24,14 @@ from hasteward.pipelines.snapshots.hold import shared_lock
 from hasteward.ports.repository import LockPurpose, Repository
 from hasteward.ports.request import RepositoryRequest
 from hasteward_commands.copy.log_rules import missing_logs
-from hasteward_commands.copy.rules import MissingBackup, copy_key, missing_backups, not_arrived
+from hasteward_commands.copy.rules import (
+    MissingBackup,
+    copy_key,
+    held_backups,
+    missing_backups,
+    missing_holds,
+    not_arrived,
+)
 from hasteward_restic.parts import launcher_of, local_disk
 from hasteward_restic.space_check import after_writing
 
@@ -33,7 +40,8 @@ from hasteward_restic.space_check import after_writing
 class CopyTargetData(Result):
     """The result for one repository. `copied` are the source's ids of the backups that it has received,
     `there` is the number that it already had, and `size` is the size of the new ones. `error` says why some
-    are missing. `pieces` is the number of snapshots of saved logs that it has received.
+    are missing. `pieces` is the number of snapshots of saved logs that it has received, and `holds` that
+    of holds and releases.
     """
 
     location: str
@@ -42,6 +50,7 @@ class CopyTargetData(Result):
     size: int
     error: ErrorData | None
     pieces: int = 0
+    holds: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,13 +87,14 @@ class _CopyTarget:
     """The state of one target repository during the run.
 
     `lacks` are the backups to copy to it; `there` is the number that it already has. `logs` are the
-    snapshots of saved logs to copy after the backups.
+    snapshots of saved logs to copy after the backups, and `holds` the records of ``keep`` to copy first.
     """
 
     request: RepositoryRequest
     repository: Repository | None = None
     lacks: list[MissingBackup] = field(default_factory=list)
     logs: list[Snapshot] = field(default_factory=list)
+    holds: list[Snapshot] = field(default_factory=list)
     there: int = 0
     error: HastewardError | None = None
 
@@ -99,11 +109,12 @@ class _CopyTarget:
     @property
     def parts(self) -> list[Snapshot]:
         """All snapshots to copy, in this order."""
-        return [part for missing in self.lacks for part in missing.parts] + self.logs
+        return self.holds + [part for missing in self.lacks for part in missing.parts] + self.logs
 
     def __str__(self) -> str:
         logs = f" and {counted(len(self.logs), 'piece')} of saved logs" if self.logs else ""
-        return f"{counted(len(self.lacks), 'backup')} ({size(self.size)}){logs} to {self.location}"
+        holds = f" and {counted(len(self.holds), 'change')} to holds" if self.holds else ""
+        return f"{counted(len(self.lacks), 'backup')} ({size(self.size)}){logs}{holds} to {self.location}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,13 +145,13 @@ class CopyRequest:
         info = source.open()
         snapshots = source.snapshots()
         for target in targets:
-            self._find_missing_backups(target, info.id, snapshots)
+            self._find_missing_backups(target, info.id, snapshots, run.begun)
         _raise_if_all_failed(targets)
         plan = _plan(info.location, targets)
         if plan is not None and run.approve(plan):
             with shared_lock(source, LockPurpose.READ):
                 if not _is_known_intact(source, snapshots):
-                    self._leave_out_pruned_backups(targets, info.id, source.snapshots())
+                    self._leave_out_pruned_backups(targets, info.id, source.snapshots(), run.begun)
                 _copy_to_all(run, source, targets)
             _raise_if_all_failed(targets)
         return CopyData(
@@ -161,7 +172,7 @@ class CopyRequest:
         return target
 
     def _find_missing_backups(
-        self, target: _CopyTarget, source_id: str, source_snapshots: Sequence[Snapshot]
+        self, target: _CopyTarget, source_id: str, source_snapshots: Sequence[Snapshot], now: datetime
     ) -> None:
         """Store in `target` which backups it lacks, or the error that prevents copying to it."""
         if target.repository is None:
@@ -176,9 +187,12 @@ class CopyRequest:
             existing = target.repository.snapshots()
             logs = missing_logs(source_snapshots, existing, self.wanted, self.since)
             target.logs = logs.snapshots
+            held = held_backups(source_snapshots, existing, now)
             target.lacks, target.there = missing_backups(
-                source_snapshots, existing, self.wanted, self.since, logs.bases
+                source_snapshots, existing, self.wanted, self.since, logs.bases, held=held
             )
+            new = [missing.backup for missing in target.lacks]
+            target.holds = missing_holds(source_snapshots, existing, self.wanted, new)
         except RepositoryMissing as error:
             error.hint = self._init_hint(target.request, error.hint)
             target.error = error
@@ -186,14 +200,18 @@ class CopyRequest:
             target.error = error
 
     def _leave_out_pruned_backups(
-        self, targets: Sequence[_CopyTarget], source_id: str, source_snapshots: Sequence[Snapshot]
+        self,
+        targets: Sequence[_CopyTarget],
+        source_id: str,
+        source_snapshots: Sequence[Snapshot],
+        now: datetime,
     ) -> None:
         """Decide again what to copy, if a prune has removed some of it before the source was locked."""
         remaining = {snapshot.id for snapshot in source_snapshots}
         for target in targets:
-            planned = [missing.backup for missing in target.lacks] + target.logs
+            planned = [missing.backup for missing in target.lacks] + target.logs + target.holds
             if any(snapshot.id not in remaining for snapshot in planned):
-                self._find_missing_backups(target, source_id, source_snapshots)
+                self._find_missing_backups(target, source_id, source_snapshots, now)
 
     def _init_hint(self, target: RepositoryRequest, hint: str) -> str:
         """Return `hint`, the advice for a missing target, with ``init --from SOURCE`` instead of ``init``.
@@ -272,7 +290,7 @@ def _require_arrived(target: _CopyTarget, target_snapshots: Sequence[Snapshot]) 
     """
     present = {copy_key(snapshot) for snapshot in target_snapshots}
     lost = not_arrived(target.lacks, target_snapshots)
-    lost += [piece for piece in target.logs if copy_key(piece) not in present]
+    lost += [part for part in (*target.holds, *target.logs) if copy_key(part) not in present]
     if missing := [snapshot.short_id for snapshot in lost]:
         raise RunFailed(
             f"{some_of(missing)} was not copied completely: a prune has removed all or part of it",
@@ -295,4 +313,5 @@ def _target_data(target: _CopyTarget) -> CopyTargetData:
         size=target.size,
         error=None,
         pieces=len(target.logs),
+        holds=len(target.holds),
     )

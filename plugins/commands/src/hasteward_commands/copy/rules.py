@@ -2,14 +2,14 @@
 
 A copied snapshot has a new id, but the same time, tree, path and tags. A backup is copied together with its
 manifest, its verdicts, and the records that pin it, accept its gaps or retire its series. The data comes
-last, so that it never exists without its manifest.
+last, so that it never exists without its manifest. Holds and their releases come before all backups.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Hashable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 
 from hasteward.domain.recovery.timeline import doubt_id
@@ -17,6 +17,7 @@ from hasteward.domain.snapshots.gaps import accepted_ids
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry, SnapshotFilter, SnapshotType, entries
 from hasteward.domain.snapshots.pins import DEFAULT_DAYS, Pin, standing_pins
 from hasteward.domain.snapshots.verdict import verdict_subject
+from hasteward_commands.holds import BackupKey, Holds
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,13 +35,16 @@ def missing_backups(
     wanted: SnapshotFilter,
     since: datetime | None = None,
     bases: Collection[str] = (),
+    *,
+    held: Collection[str] = (),
 ) -> tuple[list[MissingBackup], int]:
     """Return the backups to copy to `target`, newest first, and the number that are complete there already.
 
     A backup is complete with its data, its manifest, its verdicts, and the records that pin it, accept its
     gaps or retire its series. Only backups of `source` that match `wanted` and are not older than `since`
     count, and the `bases` (ids) of saved logs at any age. Recovered snapshots count only if their type is
-    asked for, and base backups only if they are among the `bases`.
+    asked for, and base backups only if they are among the `bases`. Those that are `held` (ids) count at any
+    age, and as backups if they are recovered or imported. An import counts only while it is held.
     """
     present = {copy_key(snapshot) for snapshot in target}
     by_id = {snapshot.id: snapshot for snapshot in source}
@@ -58,10 +62,9 @@ def missing_backups(
         new_records = [record for record in related if copy_key(record) not in present]
         # A record may be much newer than its backup, so an old copy still receives new records.
         is_old = since is not None and backup.time < since and not (new_records and is_present)
-        if is_old and backup.id not in bases:
+        if is_old and backup.id not in bases and backup.id not in held:
             continue
-        is_wanted = backup.id in bases if backup.tags.type == SnapshotType.BASE else wanted.matches(backup)
-        if not is_wanted or (backup.is_recovered and not wanted.type):
+        if not _is_wanted(backup, wanted, bases, held):
             continue
         own_verdicts = verdicts[verdict_subject(backup.tree, entry.manifest_tree)]
         proof = [by_id[entry.manifest_id], *own_verdicts] if entry.proven else []
@@ -73,6 +76,48 @@ def missing_backups(
         else:
             complete += 1
     return missing, complete
+
+
+def _is_wanted(
+    backup: Snapshot, wanted: SnapshotFilter, bases: Collection[str], held: Collection[str]
+) -> bool:
+    if backup.tags.type == SnapshotType.BASE:
+        return backup.id in bases
+    if backup.id in held:
+        return _matches_when_held(backup, wanted)
+    is_passing = backup.is_imported or (backup.is_recovered and not wanted.type)
+    return wanted.matches(backup) and not is_passing
+
+
+def _matches_when_held(backup: Snapshot, wanted: SnapshotFilter) -> bool:
+    """Return whether a snapshot matches, if recovered and imported snapshots count as backups."""
+    if wanted.type == SnapshotType.BACKUP and (backup.is_recovered or backup.is_imported):
+        return replace(wanted, type="").matches(backup)
+    return wanted.matches(backup)
+
+
+def held_backups(source: Sequence[Snapshot], target: Sequence[Snapshot], now: datetime) -> set[str]:
+    """Return the ids of the snapshots in `source` that are held, and that `target` has not released."""
+    holds = Holds([*source, *target])
+    return {snapshot.id for snapshot in source if holds.in_force(snapshot, now)}
+
+
+def missing_holds(
+    source: Sequence[Snapshot], target: Sequence[Snapshot], wanted: SnapshotFilter, new: Sequence[Snapshot]
+) -> list[Snapshot]:
+    """Return the records of holds and releases that `target` lacks for its backups, and for the `new` ones.
+
+    The source may have pruned a backup since its release, so the target's backups decide.
+    """
+    holds = Holds([*source, *target])
+    present = {copy_key(snapshot) for snapshot in target}
+    backups = {BackupKey.of(backup) for backup in (*target, *new) if _matches_when_held(backup, wanted)}
+    records = []
+    for record in source:
+        hold = holds.to_copy(record)
+        if hold and hold.backup in backups and copy_key(record) not in present:
+            records.append(record)
+    return records
 
 
 def _by_subject(snapshots: Sequence[Snapshot], types: set[str]) -> defaultdict[str, list[Snapshot]]:

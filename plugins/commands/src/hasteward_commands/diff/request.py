@@ -115,7 +115,7 @@ class DiffRequest:
         named_entries = [snapshot_by_id(listed, reference) for reference in self.snapshots]
         if len(named_entries) > 1:
             return named_entries
-        kinds = {SnapshotType.RECOVERED, SnapshotType.BASE}
+        kinds = {SnapshotType.RECOVERED, SnapshotType.IMPORTED, SnapshotType.BASE}
         backups = [entry for entry in listed if entry.snapshot.tags.type not in kinds]
         newer_entry = named_entries[0] if named_entries else self._newest(backups)
         newer = newer_entry.snapshot

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
-from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -11,12 +9,11 @@ from hasteward.cli.command import STORE_CODES, Argument, Command, Work
 from hasteward.cli.shared import ENGINE, NAME, NAMESPACE, PART, REPOSITORY, SNAPSHOT, VIA
 from hasteward.cli.shared.repository import SELECTING
 from hasteward.config.setting import Kind, per_run
-from hasteward.domain.errors import ExitCode, InvalidInput
+from hasteward.domain.errors import ExitCode
 from hasteward.domain.suggestion import Flags, Suggestion, WholeSuggestion
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
-    from hasteward.domain.snapshots.listing import SnapshotFilter
 
 _LISTING_SETTINGS = (
     per_run("recursive", Kind.BOOLEAN, "List recursively.", short="-R"),
@@ -24,29 +21,6 @@ _LISTING_SETTINGS = (
     per_run("offset", Kind.INTEGER, "Skip the first N entries.", metavar="N"),
     per_run("limit", Kind.INTEGER, "List at most N entries: 1000 by default, all with 0.", metavar="N"),
 )
-
-
-def _snapshot_filter(inputs: Inputs) -> SnapshotFilter:
-    """Return a filter for the backups that a restore with these settings would choose from.
-
-    Settings that are not given do not narrow the filter.
-    """
-    from hasteward.domain.capability import Capability
-    from hasteward.domain.cluster import ClusterRef
-    from hasteward.domain.snapshots.listing import SnapshotFilter, SnapshotType
-    from hasteward.pipelines.snapshots.dump_choice import dump_filter
-
-    engine_name, namespace, cluster = (
-        inputs.settings.text(setting.name) for setting in (ENGINE, NAMESPACE, NAME)
-    )
-    wanted = SnapshotFilter(engine_name.lower(), namespace, cluster, SnapshotType.BACKUP)
-    if engine := inputs.execution.plugins.engines.get(engine_name):
-        engine.require(Capability.DUMP)
-    if engine and namespace and cluster:
-        with contextlib.suppress(InvalidInput):  # the options leave the kind of data open
-            layout = engine.layout(inputs.settings.options())
-            wanted = dump_filter(layout, ClusterRef(engine_name, namespace, cluster), None)
-    return replace(wanted, selected=inputs.selection())
 
 
 def _restore_command(inputs: Inputs, repository_flags: tuple[str, ...], flags: Flags) -> Suggestion:
@@ -63,12 +37,13 @@ def _restore_command(inputs: Inputs, repository_flags: tuple[str, ...], flags: F
 
 
 def _work(inputs: Inputs) -> Work:
+    from hasteward_commands.latest_backup import snapshot_filter
     from hasteward_commands.ls.request import LsRequest
     from hasteward_commands.ls.text import listing
 
     settings = inputs.settings
     request = LsRequest(
-        wanted=_snapshot_filter(inputs),
+        wanted=snapshot_filter(inputs),
         repository=inputs.repository(),
         snapshot=settings.text("snapshot"),
         place=(*inputs.typed("database"), *inputs.words("name")),

@@ -20,16 +20,15 @@ from hasteward.domain.snapshots.listing import (
     SnapshotEntry,
     SnapshotFilter,
     SnapshotType,
-    newest_proven,
 )
-from hasteward.domain.snapshots.selection import Selection
 from hasteward.domain.suggestion import Hint, Suggestion
-from hasteward.pipelines.snapshots.catalog import find_snapshot, holdings_of, require_one_cluster
+from hasteward.pipelines.snapshots.catalog import find_snapshot, holdings_of
 from hasteward.pipelines.snapshots.dump_choice import is_capture
 from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.pipelines.snapshots.sections import StoredSections, StoredTree
 from hasteward.ports.context import Tuning
 from hasteward.ports.request import RepositoryRequest
+from hasteward_commands.latest_backup import latest_backup
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
@@ -138,24 +137,11 @@ class LsRequest:
         """Return the snapshot with the given id, or the latest backup of the only matching cluster."""
         repository.prefetch("snapshots")
         repository.open()
-        wanted = self.wanted
-        emit = run.recorder.emit
         holdings = holdings_of(repository.snapshots(), run.clock.now())
-        listed = holdings.entries
-        if self.snapshot not in {LATEST, LATEST_VERIFIED}:
-            return find_snapshot(
-                repository, self.snapshot, replace(wanted, type="", path=""), tell=emit, holdings=holdings
-            )
-        require_one_cluster(listed, wanted)
-        if not (wanted.path or wanted.selected) and (newest := newest_proven(listed, wanted)):
-            # the cluster's settings are unknown, so what its last backup leaves out is taken as intended
-            selection = Selection.of(newest.snapshot.selection)
-            wanted = replace(wanted, excluded=newest.snapshot.excluded, selected=selection)
-        engine = run.plugins.engines.get(wanted.engine)
-        selections = engine.info.selections if engine else None
-        return find_snapshot(
-            repository, self.snapshot, wanted, selections=selections, tell=emit, holdings=holdings
-        )
+        if self.snapshot in {LATEST, LATEST_VERIFIED}:
+            return latest_backup(run, repository, holdings, self.snapshot, self.wanted)
+        any_type = replace(self.wanted, type="", path="")
+        return find_snapshot(repository, self.snapshot, any_type, tell=run.recorder.emit, holdings=holdings)
 
     def _contents(
         self, run: Execution, repository: Repository, chosen: SnapshotEntry, engine: Engine | None

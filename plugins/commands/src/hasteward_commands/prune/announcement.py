@@ -1,4 +1,4 @@
-"""Tell the checks of all hosts which backups a prune removes. See `domain.snapshots.removals`."""
+"""Tell `check` and `keep` on all hosts which backups a prune removes. See `hasteward_commands.removals`."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def announce_removal(
     records = [] if disk and disk.is_tight() else removal_records(snapshots, backup_ids)
     try:
         for tags in records:
-            with repository.save(_PATH, tags, run.run.started, stall_seconds=stall_seconds) as stream:
+            with repository.save(_PATH, tags, run.clock.now(), stall_seconds=stall_seconds) as stream:
                 stream.write(json.dumps({"run": run.run.id}).encode())
                 stream.commit()
     except RepositoryLocked:

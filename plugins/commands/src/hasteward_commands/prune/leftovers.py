@@ -59,7 +59,7 @@ def spent_pins(snapshots: Sequence[Snapshot], days: Callable[[Snapshot], int], n
     for record in snapshots:
         pin = Pin.of(record)
         backups = by_cluster[record.tags.subject]
-        if pin is None or not backups:
+        if pin is None or record.tags.reason or not backups:  # a hold has a reason
             continue
         # While the backup exists, a prune with a longer period may still need the pin.
         has_backup = any(pin.names(backup) for backup in backups)

@@ -42,6 +42,7 @@ from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.domain.units import counted, some_of
 from hasteward.pipelines.snapshots.catalog import with_selection
 from hasteward.ports.request import RepositoryRequest
+from hasteward_commands.holds import Holds
 from hasteward_commands.protection import store_protections
 from hasteward_commands.prune import restic
 from hasteward_commands.prune.announcement import announce_removal
@@ -49,9 +50,9 @@ from hasteward_commands.prune.leftovers import leftovers, spent_pins
 from hasteward_commands.prune.log_rules import LogDecision, decide_base_backups, decide_logs
 from hasteward_commands.prune.retention_sources import RetentionSources
 from hasteward_commands.prune.retentions import ClusterKey, Retentions, key_of, read_retentions, widened_by
-from hasteward_commands.prune.rules import PruneDecision, decide, keep_bases, snapshots_of
+from hasteward_commands.prune.rules import PruneDecision, apply_holds, decide, keep_bases, snapshots_of
 from hasteward_commands.prune.space_hints import ways_to_free_space
-from hasteward_commands.removals import finished_removals
+from hasteward_commands.removals import RENEWAL, finished_removals
 from hasteward_restic.disk import Disk
 from hasteward_restic.free_space import expected_growth, shortage
 from hasteward_restic.parts import launcher_of, local_disk
@@ -273,7 +274,10 @@ class PruneRequest:
         applied = self._policies_of_pinned(run, backups, configured)
         logged = {key_of(snapshot) for snapshot in remaining if snapshot.tags.type == SnapshotType.LOGS}
         now = run.clock.now()
-        return tuple(ways_to_free_space(self.repository, configured, backups, now, applied, logged=logged))
+        holds = Holds(remaining)
+        return tuple(
+            ways_to_free_space(self.repository, configured, backups, now, applied, holds=holds, logged=logged)
+        )
 
     def _policies_of_pinned(
         self, run: Execution, backups: Sequence[SnapshotEntry], configured: Sequence[ConfiguredRetention]
@@ -394,14 +398,15 @@ class PruneRequest:
         """
         types = {self.type}
         if self.type == SnapshotType.BACKUP:
-            # Otherwise no scheduled prune would ever remove a recovered snapshot.
-            types.add(SnapshotType.RECOVERED)
+            # Otherwise no scheduled prune would ever remove these.
+            types |= {SnapshotType.RECOVERED, SnapshotType.IMPORTED}
         candidates = [entry for entry in backups if not self.type or entry.snapshot.tags.type in types]
         base_backups = [entry for entry in backups if entry.snapshot.tags.type == SnapshotType.BASE]
         candidates = [entry for entry in candidates if entry.snapshot.tags.type != SnapshotType.BASE]
         candidates = _with_selections(run, repository, candidates)
         now = run.clock.now()
         decisions = retentions.decide(candidates, now) if retentions else decide(candidates, self.policy, now)
+        decisions = apply_holds(decisions, Holds(snapshots), now)
         if self.type not in {"", SnapshotType.BACKUP}:
             return decisions, LogDecision()
         logs = decide_logs(snapshots, lambda piece: _policy_of(piece, retentions, self.policy), now)
@@ -499,11 +504,20 @@ class PruneRequest:
         )
         refusal: HastewardError | None = None
         if ids_to_remove:
-            announce_removal(run, repository, snapshots, removed, self.repository.stall_seconds)
-            # That may have waited for another prune, and a chain may have begun at one of the backups.
-            recheck()
+            announced: datetime | None = None
+
+            def announce_and_recheck() -> None:
+                """In this order, a `keep` either sees the announcement, or its hold is seen here."""
+                nonlocal announced
+                while announced is None or run.clock.now() - announced > RENEWAL:
+                    announced = run.clock.now()
+                    announce_removal(run, repository, snapshots, removed, self.repository.stall_seconds)
+                # That may have waited for another prune, and a chain may have begun at one of the backups.
+                recheck()
+
+            announce_and_recheck()
             try:
-                restic.forget(launcher, ids_to_remove, recheck)
+                restic.forget(launcher, ids_to_remove, announce_and_recheck)
             except HastewardError as error:
                 if error.code not in _REFUSED:
                     raise
@@ -535,7 +549,8 @@ class PruneRequest:
         def pin_days(backup: Snapshot) -> int:
             return _policy_of(backup, retentions, self.policy).after_loss
 
-        return leftovers(snapshots) | spent_pins(snapshots, pin_days, run.clock.now())
+        spent_holds = Holds(snapshots).spent(snapshots)
+        return leftovers(snapshots) | spent_pins(snapshots, pin_days, run.clock.now()) | spent_holds
 
 
 def _require_engines(run: Execution, backups: Sequence[SnapshotEntry]) -> None:
@@ -605,7 +620,7 @@ def _require_still_removable(ids_to_remove: Sequence[str], to_keep: Iterable[Sna
     """Raise Refused if a snapshot that is about to be removed is now among those `to_keep`.
 
     While this prune waited, a restore test, a check or another prune may have changed which backups are the
-    good ones, and a log job which of them its chain needs.
+    good ones, and a log job which of them its chain needs. A person may have held one.
     """
     kept = {snapshot.id for snapshot in to_keep}
     if needed := sorted(snapshot[:8] for snapshot in kept.intersection(ids_to_remove)):

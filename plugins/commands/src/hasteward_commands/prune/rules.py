@@ -22,6 +22,8 @@ have one. These rules are different:
 - A backup belongs to the day that it was made on in the time zone that it records.
 - A backup that was made only to start a chain of logs displaces no other, and is kept while it is the newest.
 - A recovered snapshot is not counted. It is kept until it expires.
+- An imported snapshot is not counted either. It is kept until its hold ends.
+- A held snapshot is always kept, and counts as it would without its hold.
 """
 
 from __future__ import annotations
@@ -43,6 +45,7 @@ from hasteward.domain.snapshots.order import MAX_CLOCK_SKEW
 from hasteward.domain.snapshots.pins import unexpired_pins
 from hasteward.domain.snapshots.series import lineages, series_of
 from hasteward.domain.snapshots.verdict import VerdictResult
+from hasteward_commands.holds import Holds, describe_hold
 
 #: How long after its date a snapshot may have been written. It is dated at the start of its run, which may
 #: then wait for a confirmation or a member.
@@ -127,10 +130,12 @@ class _JobTally:
 def decide(entries: Sequence[SnapshotEntry], policy: Policy, now: datetime) -> list[PruneDecision]:
     """Decide for the snapshots of each job whether `policy` keeps them. Return the decisions newest first."""
     backups = []
-    expiring = []
+    uncounted = []
     for entry in entries:
-        if expiry := entry.snapshot.expires:
-            expiring.append(_decide_by_expiry(entry, expiry, now))
+        if entry.snapshot.is_imported:
+            uncounted.append(PruneDecision((entry,), kept=True, reasons=()))  # see `apply_holds`
+        elif expiry := entry.snapshot.expires:
+            uncounted.append(_decide_by_expiry(entry, expiry, now))
         else:
             backups.append(entry)
     needed = _pin_reasons(backups, policy.after_loss, now) | needed_for_gaps(backups)
@@ -140,7 +145,23 @@ def decide(entries: Sequence[SnapshotEntry], policy: Policy, now: datetime) -> l
         for decision in _decide_series(jobs, policy, now):
             with_pins = _keep_if_needed(decision, needed)
             decisions.append(with_pins if with_pins.kept else _keep_if_needed(decision, before_loss))
-    return sorted(decisions + expiring, key=lambda decision: decision.entries[0].snapshot.time, reverse=True)
+    return sorted(decisions + uncounted, key=lambda decision: decision.entries[0].snapshot.time, reverse=True)
+
+
+def apply_holds(decisions: Iterable[PruneDecision], holds: Holds, now: datetime) -> list[PruneDecision]:
+    """Return the decisions, changed to keep what is held, and to remove the imports that no longer are."""
+    changed = []
+    for decision in decisions:
+        in_force = [hold for entry in decision.entries for hold in holds.in_force(entry.snapshot, now)]
+        if in_force:
+            reasons = (f"held as {describe_hold(hold.label, hold.until)}" for hold in in_force)
+            earlier_reasons = decision.reasons if decision.kept else ()
+            changed.append(PruneDecision(decision.entries, kept=True, reasons=(*earlier_reasons, *reasons)))
+        elif decision.entries[0].snapshot.is_imported:
+            changed.append(PruneDecision(decision.entries, kept=False, reasons=("its hold has ended",)))
+        else:
+            changed.append(decision)
+    return changed
 
 
 def snapshots_of(decisions: Iterable[PruneDecision], *, kept: bool) -> list[Snapshot]:

@@ -16,8 +16,9 @@ from hasteward.domain.snapshots.series import series_of
 from hasteward.domain.suggestion import Hint
 from hasteward.domain.units import counted
 from hasteward.ports.request import RepositoryRequest
+from hasteward_commands.holds import Holds
 from hasteward_commands.prune.retentions import ClusterKey, cluster_key, key_of
-from hasteward_commands.prune.rules import decide, snapshots_of
+from hasteward_commands.prune.rules import apply_holds, decide, snapshots_of
 
 #: the limit for each kind of suggestion
 _MAX_SUGGESTIONS = 3
@@ -43,6 +44,7 @@ def ways_to_free_space(
     now: datetime,
     applied: Mapping[ClusterKey, Policy],
     *,
+    holds: Holds,
     logged: Collection[ClusterKey] = (),
 ) -> Iterator[str]:
     """Yield the ways to free space as lines of a hint, starting with those that lose the least.
@@ -63,9 +65,9 @@ def ways_to_free_space(
     for entry in remaining:
         groups.setdefault((key_of(entry.snapshot), entry.snapshot.tags.type), []).append(entry)
     for suggestions in (
-        _suggest_configured(groups, configured, now),
-        _suggest_unpinning(groups, applied, now),
-        _suggest_halving(groups, configured, now),
+        _suggest_configured(groups, configured, holds, now),
+        _suggest_unpinning(groups, applied, holds, now),
+        _suggest_halving(groups, configured, holds, now),
     ):
         largest_first = sorted(suggestions, reverse=True)
         for suggestion in largest_first[:_MAX_SUGGESTIONS]:
@@ -73,11 +75,14 @@ def ways_to_free_space(
                 repository.location, repository.words, "prune", *suggestion.flags, "--dry-run"
             )
             yield Hint(f"{suggestion.text}: ", command)
+    if held := sum(bool(holds.in_force(entry.snapshot, now)) for entry in remaining):
+        command = command_for(repository.location, repository.words, "get backups")
+        yield Hint(f"to choose what `keep --release` gives up of {counted(held, 'held backup')}: ", command)
     yield "or back up to another repository, which starts without history; this one can still be read"
 
 
 def _suggest_configured(
-    groups: _Groups, configured: Sequence[ConfiguredRetention], now: datetime
+    groups: _Groups, configured: Sequence[ConfiguredRetention], holds: Holds, now: datetime
 ) -> Iterator[_PruneSuggestion]:
     """Suggest pruning each cluster by exactly its configured retention.
 
@@ -90,22 +95,24 @@ def _suggest_configured(
         for (key, snapshot_type), group in groups.items():
             applies = not keys or key in keys
             if applies and snapshot_type == "backup":
-                yield from _suggest(group, retention.policy, now, f"keep only what {retention.source} keeps")
+                yield from _suggest(
+                    group, retention.policy, holds, now, f"keep only what {retention.source} keeps"
+                )
 
 
 def _suggest_unpinning(
-    groups: _Groups, applied: Mapping[ClusterKey, Policy], now: datetime
+    groups: _Groups, applied: Mapping[ClusterKey, Policy], holds: Holds, now: datetime
 ) -> Iterator[_PruneSuggestion]:
     """Suggest giving up the backups that are only kept because they have the last copy of deleted data."""
     for (key, _), group in groups.items():
         policy = applied.get(key)
         if policy is not None and any(unexpired_pins(entry.pins, policy.after_loss, now) for entry in group):
             without_pins = replace(policy, after_loss=0)
-            yield from _suggest(group, without_pins, now, "with them the last copy of deleted data")
+            yield from _suggest(group, without_pins, holds, now, "with them the last copy of deleted data")
 
 
 def _suggest_halving(
-    groups: _Groups, configured: Sequence[ConfiguredRetention], now: datetime
+    groups: _Groups, configured: Sequence[ConfiguredRetention], holds: Holds, now: datetime
 ) -> Iterator[_PruneSuggestion]:
     """Suggest, for each cluster, keeping only half as many snapshots as its longest series has."""
     log_days = max([LOG_DAYS, *(retention.policy.logs for retention in configured)])
@@ -113,22 +120,22 @@ def _suggest_halving(
         series_lengths = Counter(series_of(entry.snapshot) for entry in group)
         half = max(series_lengths.values()) // 2
         policy = Policy(last=max(1, half), daily=0, weekly=0, monthly=0, logs=log_days)
-        yield from _suggest(group, policy, now, "keep the newer half")
+        yield from _suggest(group, policy, holds, now, "keep the newer half")
 
 
 def _suggest(
-    group: Sequence[SnapshotEntry], policy: Policy, now: datetime, purpose: str
+    group: Sequence[SnapshotEntry], policy: Policy, holds: Holds, now: datetime, purpose: str
 ) -> Iterator[_PruneSuggestion]:
     """Yield the suggestion to apply `policy` to the snapshots of one cluster and type, if it removes any.
 
     `purpose` ends the description.
     """
-    removed = snapshots_of(decide(group, policy, now), kept=False)
+    removed = snapshots_of(apply_holds(decide(group, policy, now), holds, now), kept=False)
     if not removed:
         return
     newest = removed[0]
     oldest = removed[-1]
-    noun = "backup" if newest.tags.type == "backup" else "diverged capture"
+    noun = "diverged capture" if newest.tags.type == "diverged" else "backup"
     days = f"{oldest.time:%Y-%m-%d} to {newest.time:%Y-%m-%d}"
     share = f"{len(removed)} of {counted(len(group), noun)}"
     text = f"to give up {share} of {newest.cluster} ({days}) and {purpose}"

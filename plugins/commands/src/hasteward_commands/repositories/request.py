@@ -145,7 +145,7 @@ class _Look:
         snapshots = repository.snapshots()
         listed = entries(snapshots)
         damage = known_damage(snapshots)
-        kinds = {SnapshotType.RECOVERED, SnapshotType.BASE}  # neither is ever the latest backup
+        kinds = {SnapshotType.RECOVERED, SnapshotType.IMPORTED, SnapshotType.BASE}  # never the latest backup
         backups = [entry for entry in listed if entry.proven and entry.snapshot.tags.type not in kinds]
         check_times = [snapshot.time for snapshot in snapshots if snapshot.tags.type == SnapshotType.CHECK]
         return RepositoryData(

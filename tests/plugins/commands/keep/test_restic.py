@@ -1,0 +1,73 @@
+"""Holds in real repositories: with prunes, copies, and a prune that runs at the same time."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+from office import PASSWORD, Office, until
+
+from hasteward_lab.repository import write_repository
+
+pytestmark = pytest.mark.servers
+
+PRUNE = ("prune", "-c", "site", "--keep-last=1", "--keep-daily=0", "--keep-weekly=0", "--keep-monthly=0")
+
+
+@pytest.fixture
+def office(tmp_path: Path) -> Office:
+    """A host with two backups."""
+    office = Office(tmp_path)
+    office.configured(f'{office.directory("site")}[repositories.far]\nbackups_path = "{tmp_path}/far"\n')
+    for _ in range(2):
+        office.data("backup", "-c", "site")
+    return office
+
+
+def oldest(office: Office) -> str:
+    return str(office.data("get", "backups")["backups"][-1]["id"])
+
+
+def test_a_hold_and_its_release_reach_the_copy_and_both_prunes(office: Office) -> None:
+    write_repository(office.folder / "far", PASSWORD)
+    far = ("--backups-path", "far")
+    office.environment["TZ"] = "Asia/Tokyo"
+    office.data("keep", "--snapshot", oldest(office), "--label", "before, upgrade", "--until", "2099-06-30")
+    office.data("copy", "--to", "far")
+
+    for place in ((), far):
+        assert office.data(*PRUNE, *place)["kept"][1]["reasons"] == [
+            'held as "before, upgrade" until 2099-06-30 14:59:59 UTC'
+        ]
+
+    assert office("keep", "--release", "--label", "before, upgrade").returncode == 0
+    assert len(office.data(*PRUNE)["removed"]) == 1
+    assert "1 change to holds copied" in office("copy", "--to", "far").stdout
+    assert len(office.data(*PRUNE, *far)["removed"]) == 1
+    assert "nothing new" in office("copy", "--to", "far").stdout
+
+
+@pytest.mark.parametrize(("paused_before", "is_held"), [("backup", True), ("forget", False)])
+def test_beside_a_prune_it_says_held_only_of_a_backup_that_stays(
+    office: Office, paused_before: str, is_held: bool
+) -> None:
+    """The prune is paused before it announces its removals, or after it has read the holds the last time."""
+    snapshot = oldest(office)
+    gate = office.folder / "gate"
+    wrapper = office.folder / "restic"
+    os.mkfifo(gate)
+    pause = f"[ -s {office.log} ] || {{ echo paused > {office.log}; read -r _ < {gate}; }}"
+    script = f'case " $* " in *" {paused_before} "*) {pause};; esac\nexec {shutil.which("restic")} "$@"'
+    wrapper.write_text(f"#!/bin/sh\n{script}\n")
+    wrapper.chmod(0o700)
+    office.environment["PATH"] = f"{office.folder}:{os.environ['PATH']}"
+
+    with office.start(*PRUNE, stdout=subprocess.DEVNULL) as prune:
+        until(office.logged, prune)
+        done = office("keep", "--snapshot", snapshot, "--label", "late")
+        gate.write_text("go\n")
+
+    assert (done.returncode == 0, oldest(office) == snapshot) == (is_held, is_held)
