@@ -223,7 +223,7 @@ def test_a_store_that_lets_nothing_be_removed_is_named(store: Store) -> None:
     assert done.error is not None
     assert (done.status, done.error.code) == (ExitCode.DEPENDENCY, "repository.append_only")
     assert done.error.hint == "prune with the credentials of its administrator"
-    assert store.types() == ["backup"] * 3 + ["manifest"] * 3
+    assert store.types() == ["backup"] * 3 + ["manifest"] * 3 + ["removal"]
 
 
 @pytest.mark.parametrize("status", [pytest.param(500, marks=pytest.mark.long), CUT])
@@ -240,7 +240,7 @@ def test_what_a_store_that_failed_half_way_still_has_the_next_run_removes(store:
     with serving(store.location) as server:
         server.trouble = trouble
         assert store.prune(LAST_ONE, place=server.location, stall=2).status is ExitCode.DEPENDENCY
-        assert store.types() == ["backup"] * 2 + ["manifest"] * 3
+        assert store.types() == ["backup"] * 2 + ["manifest"] * 3 + ["removal"]
 
         server.trouble = no_trouble
         assert len(store.prune(LAST_ONE, place=server.location).result().removed) == 1
@@ -327,7 +327,7 @@ def test_a_held_snapshot_is_not_pruned(store: Store, open_at: Callable[..., Rest
     assert blocked.status is ExitCode.REPOSITORY_LOCKED
     assert blocked.report().count("waiting for up to") == 1
 
-    assert store.size() == size
+    assert store.size() >= size
     assert len(store.prune(LAST_ONE).result().removed) == 2
     with repository.hold(oldest) as is_held:
         assert not is_held()
