@@ -21,7 +21,7 @@ ROOT = Path(__file__).parents[2]
 PAGES = sorted(
     path
     for path in [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *(ROOT / "docs").rglob("*.md")]
-    if "reference" not in path.parts and "<!-- Made by tools/docs" not in path.read_text(encoding="utf-8")
+    if "<!-- Made by tools/docs" not in path.read_text(encoding="utf-8")
 )
 BLOCK = re.compile(r"^```(console|sh)\n(.*?)^```", re.MULTILINE | re.DOTALL)
 INLINE = re.compile(r"`(hasteward -?[a-z][^`]*)`")

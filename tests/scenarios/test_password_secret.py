@@ -14,7 +14,7 @@ from hasteward_lab.lab import Lab
 
 pytestmark = pytest.mark.servers
 
-PAGE = Path(__file__).parents[2] / "docs" / "operate" / "repositories.md"
+PAGE = Path(__file__).parents[2] / "docs" / "reference" / "repositories.md"
 ROLES = "/apis/rbac.authorization.k8s.io/v1/namespaces/db"
 BINDING = {
     "apiVersion": "rbac.authorization.k8s.io/v1",

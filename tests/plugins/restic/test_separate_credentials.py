@@ -24,7 +24,7 @@ from hasteward_restic.process import Launcher
 from hasteward_restic.program import ResticProgram
 from hasteward_restic.repository import ResticRepository
 
-PAGE = (Path(__file__).parents[3] / "docs/operate/repositories.md").read_text(encoding="utf-8")
+PAGE = (Path(__file__).parents[3] / "docs/reference/repositories.md").read_text(encoding="utf-8")
 S3 = {
     "first": {"AWS_ACCESS_KEY_ID": "first", "AWS_SECRET_ACCESS_KEY": "first-secret"},
     "second": {"AWS_ACCESS_KEY_ID": "second", "AWS_SECRET_ACCESS_KEY": "second-secret"},

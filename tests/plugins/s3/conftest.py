@@ -25,6 +25,8 @@ ROOT = Path(__file__).parents[3]
 PAGE = ROOT / "docs" / "operate" / "immutable.md"
 _ROOT = ("ROOTKEY0000000000001", "the secret of the root account")
 BUCKET = "my-backups"
+#: the default region of the reader who types the commands
+USER_REGION = "eu-west-1"
 
 
 @dataclass(frozen=True)
@@ -40,13 +42,13 @@ class Locked:
         return _client("s3", self.url, credentials["AWS_ACCESS_KEY_ID"], credentials["AWS_SECRET_ACCESS_KEY"])
 
 
-def _client(kind: str, url: str, key: str, secret: str) -> Any:
+def _client(kind: str, url: str, key: str, secret: str, region: str = "us-east-1") -> Any:
     return boto3.client(
         kind,
         endpoint_url=url,
         aws_access_key_id=key,
         aws_secret_access_key=secret,
-        region_name="us-east-1",
+        region_name=region,
         config=Config(s3={"addressing_style": "path"}),
     )
 
@@ -55,21 +57,32 @@ class Aws:
     """Runs the manual's `aws` commands by translating them into calls of the client library."""
 
     def __init__(self, url: str, folder: Path) -> None:
+        self._url = url
         self._folder = folder
-        self._clients = {"s3api": _client("s3", url, *_ROOT), "iam": _client("iam", url, *_ROOT)}
 
     def __call__(self, line: str) -> Any:
         _, service, verb, *words = shlex.split(line.replace("ACCOUNT", ""))
-        client, method = self._clients[service], verb.replace("-", "_")
+        options = {
+            word: None if following.startswith("--") else following
+            for word, following in itertools.pairwise([*words, "--"])
+            if word.startswith("--")
+        }
+        region = options.pop("--region", None) or USER_REGION
+        client = _client(service.removesuffix("api"), self._url, *_ROOT, region=region)
+        method = verb.replace("-", "_")
         operation = client.meta.service_model.operation_model(client.meta.method_to_api_mapping[method])
         names = {f"--{xform_name(name, '-')}": name for name in operation.input_shape.members}
-        given: dict[str, Any] = {}
-        for word, following in itertools.pairwise([*words, "--"]):
-            if word.startswith("--"):
-                given[names[word]] = True if following.startswith("--") else self._value(word, following)
+        given = {names[flag]: self._value(flag, text) for flag, text in options.items()}
+        if method == "create_bucket":
+            # Outside us-east-1, AWS refuses a bucket without this. The test's server does not.
+            assert given.get("CreateBucketConfiguration") == {"LocationConstraint": region}
         return getattr(client, method)(**given)
 
-    def _value(self, flag: str, text: str) -> Any:
+    def _value(self, flag: str, text: str | None) -> Any:
+        if text is None:
+            return True
+        if shorthand := re.fullmatch(r"(\w+)=(.*)", text):
+            return {shorthand[1]: shorthand[2]}
         if not text.startswith("file://"):
             return text
         content = (self._folder / text.removeprefix("file://")).read_text(encoding="utf-8")

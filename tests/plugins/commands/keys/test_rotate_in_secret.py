@@ -22,7 +22,7 @@ from hasteward_restic.repository import ResticRepository
 # A rotation looks for other repositories with the same Secret, if it may.
 pytestmark = [pytest.mark.servers, pytest.mark.denied("hasteward-backup", "list backuprepositories")]
 PASSWORD = "correct horse battery"
-PAGE = Path(__file__).parents[4] / "docs" / "operate" / "repositories.md"
+PAGE = Path(__file__).parents[4] / "docs" / "reference" / "repositories.md"
 SECRETS = "/api/v1/namespaces/db/secrets"
 ROLES = "/apis/rbac.authorization.k8s.io/v1/namespaces/db"
 BINDING = {
