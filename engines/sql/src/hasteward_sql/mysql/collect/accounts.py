@@ -13,6 +13,7 @@ import json
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import chain
+from typing import NamedTuple
 
 from hasteward import EngineContext, Lack, LackKind, RestoreSource, RunFailed, Warned
 from hasteward_sql.mysql.collect.catalog import (
@@ -203,7 +204,10 @@ def apply_grants(
             refused = {}
             for line, error in _grant_singly(context, server, name, lines):
                 is_needed = is_on(line, schemas) or granted_roles(line) & restored_roles
-                if is_needed and not (is_providers(name) or _NO_OBJECT.search(error.message)):
+                has_no_object = _NO_OBJECT.search(error.message)
+                if has_no_object and server.scratch:
+                    continue  # It has all of the backup, so this grant gave access to nothing there.
+                if is_needed and not (is_providers(name) or has_no_object):
                     refused[line] = _server_error(error)
                 else:
                     shown = without_password_hashes([line])[0]
@@ -314,14 +318,20 @@ def drop_accounts_sql(names: Sequence[str]) -> list[str]:
     ]
 
 
+class AccountDifference(NamedTuple):
+    """The accounts of a snapshot that a server lacks, and the grants that each of the others lacks."""
+
+    missing: tuple[str, ...]
+    lacking: dict[str, list[str]]
+
+
 def compare_accounts(
     context: EngineContext, server: Server, rights: Mapping[str, Sequence[str]], *, stale: Collection[str]
-) -> tuple[tuple[str, ...], tuple[str, ...]]:
+) -> AccountDifference:
     """Compare the server's accounts with `rights`, the grants of each account in a snapshot.
 
-    Return the missing accounts, and a message for each account that exists with fewer privileges. `stale`
-    accounts were left by an interrupted run and are dropped first, so they count as missing. The user that
-    runs the restore is not compared.
+    `stale` accounts were left by an interrupted run and are dropped first, so they count as missing. The user
+    that runs the restore is not compared.
     """
     pairs = read_account_names(context, server)
     existing = {account_name(*pair): pair for pair in pairs if account_name(*pair) not in stale}
@@ -334,14 +344,21 @@ def compare_accounts(
         public_grants = read_public(context, server)
         if public_grants:
             live_grants[PUBLIC] = tuple(public_grants)
-    messages = []
-    for name, grants in live_grants.items():
-        if missing := missing_grants(rights[name], without_password_hashes(grants)):
-            messages.append(
-                f"account {name} exists, and lacks grants that it has in the snapshot: {'; '.join(missing)}"
-            )
-    missing_accounts = tuple(name for name in rights if name not in live_grants and name not in existing)
-    return missing_accounts, tuple(messages)
+    lacking = {
+        name: missing_grants(rights[name], without_password_hashes(grants))
+        for name, grants in live_grants.items()
+    }
+    missing = tuple(name for name in rights if name not in live_grants and name not in existing)
+    return AccountDifference(missing, lacking)
+
+
+def describe_lacking(lacking: Mapping[str, Sequence[str]]) -> tuple[str, ...]:
+    """Return a message for each account that lacks any grants."""
+    return tuple(
+        f"account {name} exists, and lacks grants that it has in the snapshot: {'; '.join(lines)}"
+        for name, lines in lacking.items()
+        if lines
+    )
 
 
 def pending_accounts(marks: Mapping[str, bytes]) -> list[str]:

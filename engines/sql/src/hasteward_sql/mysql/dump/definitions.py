@@ -68,6 +68,12 @@ def _trigger_table_index(statement: Statement) -> int | None:
     return None if for_each is None else code[for_each - 1]
 
 
+def titles_in(programs: bytes) -> set[Title]:
+    """Return the kind and the name of each of the dumped programs."""
+    _, *rest = statements(programs)
+    return {statement.title() for statement in rest}
+
+
 def trigger_tables(programs: bytes) -> dict[str, str]:
     """Map the name of each trigger among dumped programs to the name of its table."""
     _, *rest = statements(programs)

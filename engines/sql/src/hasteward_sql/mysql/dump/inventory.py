@@ -15,7 +15,7 @@ from typing import Final
 
 from hasteward import DumpObject
 from hasteward_sql.inventory import LineInventory, Take, ignored
-from hasteward_sql.mysql.collect.catalog import SYSTEM
+from hasteward_sql.mysql.collect.catalog import PUBLIC, SYSTEM
 from hasteward_sql.mysql.collect.views import StrayViews, invalid_views_in, view_statements_in
 from hasteward_sql.mysql.dump.definitions import orphaned_triggers
 from hasteward_sql.mysql.facts.compatibility import unwrapped
@@ -64,7 +64,7 @@ _SCHEMA_IN_VIEW = re.compile(rb"(?:from |join |val\()\(*(%b)\.|(%b)\.%b\(" % (NA
 
 _GRANT = re.compile(rb"(GRANT|REVOKE|SET DEFAULT ROLE) ((?:%b|[^`])*?)( (?:ON|TO|FROM) .*)" % NAME)
 _ON_TABLE = re.compile(rb" ON (%b)\.(%b) " % (NAME, NAME))
-_ON_ROUTINE = re.compile(rb" ON (?:PROCEDURE|FUNCTION|PACKAGE|PACKAGE BODY) (%b)\." % NAME)
+_ON_ROUTINE = re.compile(rb" ON (PROCEDURE|FUNCTION|PACKAGE|PACKAGE BODY) (%b)\.(%b) " % (NAME, NAME))
 _GRANTED = re.compile(rb"((?:%b|[^`,(])+)(?:\(((?:%b|[^`)])*)\))?" % (NAME, NAME))
 
 
@@ -116,6 +116,8 @@ class DumpInventory(LineInventory):
         self._schema = ""
         #: the schemas that exist after a restore: the system's, and the dump's so far
         self._schemas = set(SYSTEM)
+        #: the labels of the stored programs, in one case, because a grant has their names in another
+        self._programs: set[str] = set()
         self._has_marked_views = False
         self._definitions: dict[str, Definition] = {}
         self._scanner = Scanner()
@@ -158,6 +160,8 @@ class DumpInventory(LineInventory):
             case "header":
                 return ignored
             case "account" | "grants" if name.rpartition("@")[0] == self._user:
+                return ignored
+            case "account" if name == PUBLIC:  # only a heading for its grants
                 return ignored
             case "programs":
                 self._parse_buffer = self._add_programs
@@ -251,6 +255,7 @@ class DumpInventory(LineInventory):
             head = _KIND.match(sql)
             kind, name = (head[1].decode().lower(), unquoted(head[2])) if head else ("stored", "programs")
             program = self._named(self._label(kind, name))
+            self._programs.add(self._label(kind, name).casefold())
             firing_order = 0
             fires = _FIRES.search(sql) if kind == "trigger" else None
             if fires:
@@ -300,7 +305,8 @@ class DumpInventory(LineInventory):
         """Add grants to the current account's digest, whatever the order of privileges, columns and roles.
 
         Grants on objects that are not in the dump are ignored, because a restore cannot repeat them. Such an
-        object was not selected, or is a dropped table whose grants the server has kept.
+        object was not selected, or the server has kept its grants after a drop, or it has garbled the name of
+        a routine. If PUBLIC has no other grants, the next dump does not have it at all.
         """
         self._mark_uncertain_views()
         for line in text.split(b"\n"):
@@ -313,10 +319,16 @@ class DumpInventory(LineInventory):
             if table and not self._will_exist(unquoted(table[1]), unquoted(table[2])):
                 continue
             routine = _ON_ROUTINE.match(target)
-            if routine and unquoted(routine[1]) not in self._schemas:
+            if routine and not self._has_routine(*routine.group(1, 2, 3)):
                 continue
             for privilege, columns in _GRANTED.findall(privileges):
                 self._thing.digest += hash((verb, privilege.strip(), *sorted(columns.split(b", ")), target))
+        self._thing.sure = self._thing.digest != 0
+
+    def _has_routine(self, kind: bytes, schema: bytes, name: bytes) -> bool:
+        """Return whether the routine that a grant names so exists after a restore of the dump."""
+        label = f"schema {unquoted(schema)}: {kind.decode()} {unquoted(name)}"
+        return unquoted(schema) in SYSTEM or label.casefold() in self._programs
 
     def _will_exist(self, schema: str, table: str) -> bool:
         """Return whether this table, view or sequence is sure to exist after a restore of the dump."""

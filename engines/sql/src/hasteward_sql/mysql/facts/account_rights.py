@@ -12,7 +12,7 @@ from hasteward_sql.mysql.facts.quoting import identifier
 from hasteward_sql.mysql.facts.scanner import NAME_STR, unquoted
 
 _ON = re.compile(
-    rf"GRANT ((?:{NAME_STR}|[^`])+?) ON (?:[A-Z ]+ )?(\*|{NAME_STR})\.(\*|{NAME_STR}) TO (.*)", re.DOTALL
+    rf"GRANT ((?:{NAME_STR}|[^`])+?) ON (?:([A-Z ]+) )?(\*|{NAME_STR})\.(\*|{NAME_STR}) TO (.*)", re.DOTALL
 )
 _ROLE = rf"({NAME_STR})(?:@({NAME_STR}))?"
 _ROLES = re.compile(rf"GRANT ((?:{_ROLE},? ?)+) TO ")
@@ -35,6 +35,8 @@ class Grant:
     item: str
     #: the account, as SQL has it
     grantee: str
+    #: such as PROCEDURE, if the `item` is a routine
+    routine_kind: str = ""
 
     @classmethod
     def of(cls, line: str) -> Grant | None:
@@ -42,10 +44,10 @@ class Grant:
         match = _ON.match(line)
         if match is None:
             return None
-        listed, *scope, rest = match.groups()
+        listed, kind, *scope, rest = match.groups()
         schema, item = ("" if name == "*" else unquoted(name) for name in scope)
         grantee = _GRANTEE.match(rest)
-        return cls(tuple(re.split(", ?", listed)), schema, item, grantee[0] if grantee else rest)
+        return cls(tuple(re.split(", ?", listed)), schema, item, grantee[0] if grantee else rest, kind or "")
 
     @property
     def is_server_wide(self) -> bool:

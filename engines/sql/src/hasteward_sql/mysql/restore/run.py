@@ -53,6 +53,7 @@ from hasteward_sql.mysql.restore.preflight.plan import RestoreTarget, prepare
 from hasteward_sql.mysql.restore.preflight.replica_filters import FILTERED
 from hasteward_sql.mysql.restore.programs.activation import Activation, activate
 from hasteward_sql.mysql.restore.programs.events import idle_scheduler
+from hasteward_sql.mysql.restore.programs.routine_grants import restore_routine_grants
 from hasteward_sql.mysql.restore.server.admission import look_again
 from hasteward_sql.mysql.restore.server.blockers import is_blocked
 from hasteward_sql.mysql.restore.server.checks import check_movable, local_names
@@ -373,6 +374,7 @@ class _Restore:
                 publish(context, server, waiting, triggered)
                 activations = [Activation(name, definitions[name], journal=name, new=True) for name in fresh]
                 pending_views |= activate(context, server, activations)
+                restore_routine_grants(context, server, *(definitions[name] for name in fresh))
             finally:
                 finish_swaps(context, server, self._replacing, pending_views)
             self._remove_barriers(triggered)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import json
 from collections.abc import Callable, Collection, Generator, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -66,6 +67,7 @@ from hasteward_sql.mysql.restore.load.rounded_floats import find_rounded
 from hasteward_sql.mysql.restore.load.salvage import Salvage
 from hasteward_sql.mysql.restore.load.sequences import advance_sequences
 from hasteward_sql.mysql.restore.programs.events import how_to_enable
+from hasteward_sql.mysql.restore.programs.routine_grants import ROUTINE_GRANTS
 from hasteward_sql.mysql.restore.server.checks import check_movable, local_names
 from hasteward_sql.mysql.restore.server.cleanup import drop_ours
 from hasteward_sql.mysql.restore.server.write_barriers import WriteBarriers
@@ -102,6 +104,8 @@ class RestoreItem:
     damaged: tuple[DamagedTable, ...] = ()
     #: set in a copy; `entry` is then without the tables that the copy leaves out
     inert: InertTables | None = None
+    #: the grants that come back with the routines that `live` lacks
+    routine_grants: Sequence[str] = ()
 
 
 @dataclass(slots=True)
@@ -216,6 +220,9 @@ def _load_sections(
             texts[section.kind] = _rewritten(context, item, _join_chunks(chunks), loading)
     if inert := items[0].inert:
         leave_out_programs(inert.boundary, loading.definitions)
+    for item in items:
+        if item.routine_grants:
+            loading.definitions[item.names.live][ROUTINE_GRANTS] = json.dumps(item.routine_grants).encode()
     _store_definitions(context, server, items, loading)
 
 

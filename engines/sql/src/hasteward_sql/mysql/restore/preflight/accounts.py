@@ -21,6 +21,7 @@ from hasteward import (
 from hasteward_sql.mysql.collect.accounts import (
     LOCKED,
     compare_accounts,
+    describe_lacking,
     is_providers,
     may_create_accounts,
     own_grants,
@@ -58,6 +59,7 @@ from hasteward_sql.mysql.facts.manifest import catalog_of
 from hasteward_sql.mysql.facts.program_rewrite import User, definers_in
 from hasteward_sql.mysql.facts.quoting import account as account_sql
 from hasteward_sql.mysql.restore.preflight.copies import local_counterparts
+from hasteward_sql.mysql.restore.preflight.dropped_routines import sort_missing_grants
 from hasteward_sql.mysql.restore.server.checks import local_names
 
 #: stands for the schemas that a login without global SELECT cannot see
@@ -81,6 +83,16 @@ class AccountPlan:
     #: Messages about accounts that have fewer privileges than in the snapshot, or are not created.
     warnings: tuple[str, ...] = ()
     lacks: tuple[Lack, ...] = ()
+    #: By schema of the snapshot, the grants of existing accounts that come back with dropped routines.
+    routine_grants: Mapping[str, Sequence[str]] = field(default_factory=dict)
+
+    @property
+    def routine_notes(self) -> list[str]:
+        """The plan's notes on the `routine_grants`."""
+        return [
+            f"the routines that {schema} lacks come back with their grants: {'; '.join(lines)}"
+            for schema, lines in self.routine_grants.items()
+        ]
 
     @property
     def remedies(self) -> dict[str, str]:
@@ -118,7 +130,10 @@ def plan_accounts(
     listed = catalog.get("rights") or {name: [] for name in catalog.get("accounts", [])}
     if not server.sees_accounts:
         warning = f"{server.user} cannot see accounts, so none is created: {some_of(list(listed))}"
-        return AccountPlan(warnings=(warning,) if listed and not options.only_adds else ())
+        if options.only_adds or not listed:
+            return AccountPlan()
+        lacks = () if options.is_copy else _unseen_routine_grants(server, survey, listed, schemas)
+        return AccountPlan(warnings=(warning,), lacks=lacks)
     # Accounts that an interrupted restore has created, and nobody has changed since, count as missing.
     stale: list[str] = []
     resumed: set[str] = set()
@@ -128,7 +143,7 @@ def plan_accounts(
         resumed |= unconfined_accounts(marks).intersection([*untouched, PUBLIC])
     owed = read_owed(context, server, survey.schemas)
     expected = {name: [line for line in listed[name] if line not in owed.of(name)] for name in listed}
-    missing, warnings = compare_accounts(context, server, expected, stale=stale)
+    missing, lacking = compare_accounts(context, server, expected, stale=stale)
     twins = local_counterparts(context, server, missing, stale=stale) if options.from_cluster else {}
     if options.original_is_gone:  # Only an account with a wildcard host can be locked out by a new account.
         twins = {theirs: (user, host) for theirs, (user, host) in twins.items() if "%" in str(host)}
@@ -136,10 +151,40 @@ def plan_accounts(
         return AccountPlan(twins=twins)
 
     planner = _Planner(context, server, source, survey, options, schemas, stale)
-    plan = AccountPlan(twins=twins, warnings=warnings)
+    # A copy's grants were given to the accounts of another cluster, and a scratch server has no history.
+    own_schemas = () if options.is_copy or server.scratch else schemas
+    live_names = dict(zip(own_schemas, local_names(server, own_schemas), strict=True))
+    if PUBLIC in missing:
+        # PUBLIC counts as missing while it has no grant, as after the drop of its only routine.
+        of_public = sort_missing_grants({PUBLIC: expected[PUBLIC]}, survey, live_names)
+        lacking[PUBLIC] = [line for line in expected[PUBLIC] if line not in of_public.revoked.get(PUBLIC, ())]
+        if not of_public.revoked:
+            missing = tuple(name for name in missing if name != PUBLIC)
+    grants = sort_missing_grants(lacking, survey, live_names)
+    plan = AccountPlan(
+        twins=twins, warnings=describe_lacking(grants.revoked), routine_grants=grants.returning
+    )
     if wanted := [name for name in missing if split_account_name(name) not in twins]:
         plan = planner.with_missing(plan, wanted, resumed=frozenset(resumed))
     return planner.with_owed(plan, owed)
+
+
+def _unseen_routine_grants(
+    server: Server, survey: Survey, listed: Mapping[str, Sequence[str]], schemas: Sequence[str]
+) -> tuple[Lack, ...]:
+    """Return the `listed` grants on routines that a swap of `schemas` drops, and the login cannot record."""
+    spellings = zip(schemas, local_names(server, schemas), strict=True)
+    existing = [name for name, live in spellings if live in survey.schemas]
+    lacks = []
+    for name, lines in listed.items():
+        grants = {line: Grant.of(line) for line in own_grants(name, lines)}
+        lost = [
+            line for line, grant in grants.items() if grant and grant.routine_kind and grant.among(existing)
+        ]
+        user, _ = split_account_name(name)
+        if lost and user != server.user:
+            lacks.append(refused_grants(name, lost, f"{server.user} cannot see accounts"))
+    return tuple(lacks)
 
 
 @dataclass(frozen=True, slots=True)
@@ -322,7 +367,7 @@ class _Planner:
         warnings = plan.warnings
         if others := [name for name in plan.verdict.created if name not in essential]:
             warnings += (f"{server.user} cannot create the missing accounts: {some_of(others)}",)
-        return AccountPlan(twins=plan.twins, warnings=warnings, lacks=tuple(lacks))
+        return replace(plan, verdict=AccessVerdict(), warnings=warnings, lacks=tuple(lacks))
 
     def _ungrantable(self, essential: Iterable[str], grants: Mapping[str, Sequence[str]]) -> list[Lack]:
         """Return a lack for each `essential` account if the login may grant nothing at all."""

@@ -154,6 +154,7 @@ def prepare(
     _check_replaceable(context, server, replaced)
 
     accounts = plan_accounts(context, server, source, survey, options, schemas=list(entries))
+    items = tuple(replace(item, routine_grants=accounts.routine_grants.get(item.name, ())) for item in items)
     items, rewrite_notes = _with_rewrites(
         context, server, manifest, items, options=options, accounts=accounts
     )
@@ -166,7 +167,7 @@ def prepare(
     notes += check_restore(context, server, source, items, options)
     notes += forecast.restore_notes(context, server, survey.schemas, items, options)
     access = _check_access(context, server, source, items, accounts.to_create)
-    notes = [*access.notes, *notes, *accounts.verdict.notes, *accounts.warnings]
+    notes = [*access.notes, *notes, *accounts.verdict.notes, *accounts.routine_notes, *accounts.warnings]
     if not options.only_adds:
         notes += _scope_notes(manifest, survey.schemas, list(entries), has_swaps=bool(replaced))
     notes += copy_notes(items, options, accounts.twins)
@@ -436,7 +437,8 @@ def preview(
         notes.append(revival_note("accounts", expected.verdict))
     saved = [item for item in items if item.name in catalog_of(source.manifest)["schemas"]]
     access = _check_access(context, server, source, saved, expected.to_create)
-    notes = [*as_estimate(access.lines, source.snapshot_id), *access.limits, *notes]
+    estimates = as_estimate([*access.lines, *expected.routine_notes], source.snapshot_id)
+    notes = [*estimates, *access.limits, *notes]
     if not options.table:
         notes.append("remote servers and tablespaces that were dropped after this moment may come back")
     return replace(plan, notes=(*plan.notes, *notes), after=survey.restores.last)

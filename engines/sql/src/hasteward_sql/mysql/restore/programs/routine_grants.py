@@ -1,26 +1,29 @@
 # ruff: noqa: S608 - every name and value goes through quoting.py
 """Grants on single routines. The server drops them with the routine, even if it is created again.
 
-They are recorded and granted again when a schema is replaced and when that is undone.
+They are recorded and granted again when a schema is replaced and when that is undone. A restore adds those
+that its backup has for the routines that were dropped.
 """
 
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Mapping, Sequence
 from functools import cache, partial
 
-from hasteward import EngineContext, RunFailed, Warned
+from hasteward import EngineContext, Lack, LackKind, RunFailed
 from hasteward_sql.mysql.collect.accounts import grant_mode_sql
 from hasteward_sql.mysql.collect.catalog import Schema
 from hasteward_sql.mysql.collect.client import Flavour, Server, as_hex
+from hasteward_sql.mysql.collect.lacks import report_lack, server_words
 from hasteward_sql.mysql.facts.quoting import account, qualified
 
 #: row of the marker table that lists the grants as statements
 ROUTINE_GRANTS = "rights"
 _GRANTABLE = "Grant"
-#: the restored schema has no such routine
-_NO_ROUTINE = "ERROR 1305"
+#: the restored schema has no such routine, or the account was dropped
+_NOT_NEEDED = re.compile(r"ERROR (?:1305|1133|1410) ")
 _NO_ACCOUNT = "ERROR 1141"
 
 
@@ -92,8 +95,8 @@ def restore_routine_grants(context: EngineContext, server: Server, *marks: Mappi
     """Grant the privileges on routines again, which the server dropped when a swap recreated the routines.
 
     Each of `marks` is the content of a marker table, in which the GRANT statements were recorded before. If
-    they fail as a batch, they are run one by one. A grant on a routine that no longer exists is skipped, and
-    any other failure is a warning.
+    they fail as a batch, they are run one by one. A grant whose routine or account no longer exists is
+    skipped, and any other that fails is a lack.
     """
     statements: list[str] = []
     for rows in marks:
@@ -108,6 +111,8 @@ def restore_routine_grants(context: EngineContext, server: Server, *marks: Mappi
             try:
                 server.run(context, mode, statement, what="a grant on a routine")
             except RunFailed as error:
-                if _NO_ROUTINE not in error.message:
-                    text = f"a grant on a routine could not be restored: {statement} ({error.message})"
-                    context.reporter.emit(Warned("restore.account", text))
+                if not _NOT_NEEDED.search(error.message):
+                    name = f"the grant of {statement.removeprefix('GRANT ')}"
+                    report_lack(
+                        context, server, Lack(LackKind.OBJECT, name, server_words(error), f"{statement};")
+                    )

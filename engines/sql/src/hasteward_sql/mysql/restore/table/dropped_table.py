@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from itertools import chain
 
 from hasteward import EngineContext, HastewardError, Lack, LackKind, Manifest, RestoreSource, Warned, counted
-from hasteward_sql.mysql.collect.accounts import compare_accounts, own_grants, read_grants
+from hasteward_sql.mysql.collect.accounts import compare_accounts, describe_lacking, own_grants, read_grants
 from hasteward_sql.mysql.collect.catalog import PUBLIC, Schema, account_name, read_account_names, read_schemas
 from hasteward_sql.mysql.collect.client import Server, plain_each
 from hasteward_sql.mysql.collect.foreign_keys import OWN_KEYS, ForeignKeyDefinition, read_parents
@@ -163,8 +163,7 @@ def read_attachments(
         lacks += [_lack_of_definer(definer, (live.name, table_name)) for definer in sorted(missing, key=str)]
     grants, notes = _read_table_grants(server, source, table, accounts)
     if grants and not from_cluster:
-        _, revoked = compare_accounts(context, server, grants, stale=())
-        notes += revoked
+        notes += describe_lacking(compare_accounts(context, server, grants, stale=()).lacking)
     statements = list(chain(*grants.values())) if from_cluster else []
     return TableAttachments(triggers, grants=statements, notes=notes, lacks=lacks)
 
