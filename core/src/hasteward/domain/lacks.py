@@ -102,7 +102,7 @@ def one_list(
     return tuple(sorted(dict.fromkeys([*others, *own]), key=lambda lack: order.index(lack.kind)))
 
 
-def errors_about(lacks: Sequence[Lack]) -> list[RunFailed]:
+def errors_about(lacks: Sequence[Lack], *, done: str = "the backup is restored") -> list[RunFailed]:
     """Return the errors that explain a restore's status 5: one for each kind, with its commands as hint."""
     errors = []
     for kind, wording in _WORDINGS.items():
@@ -113,7 +113,7 @@ def errors_about(lacks: Sequence[Lack]) -> list[RunFailed]:
         commands = dict.fromkeys(lack.remedy for lack in of_kind if isinstance(lack.remedy, Hint))
         errors.append(
             RunFailed(
-                f"the backup is restored, but without {wording.subject}{names}",
+                f"{done}, but without {wording.subject}{names}",
                 hint=Hint.of_lines(commands) or "the result lists the reason for each, and any remedy",
                 code=wording.code,
             )

@@ -543,7 +543,7 @@ class PutBack:
     """The result of undoing a restore. `run` is the restore that was undone, "" if there was none to undo.
 
     `undone` describes what was undone, `kept` names where the data is that was live until then.
-    `untriaged` is as in `RestoreOutcome`.
+    `untriaged` is as in `RestoreOutcome`. `lacks` is what has not come back; the status is then 5.
     """
 
     run: str = ""
@@ -551,6 +551,7 @@ class PutBack:
     kept: tuple[str, ...] = ()
     planned_only: bool = False
     untriaged: bool = False
+    lacks: tuple[Lack, ...] = ()
 
 
 class Journal(Protocol):

@@ -116,6 +116,7 @@ def test_a_schema_whose_view_has_to_wait_does_not_hold_up_the_others(empty: Any,
     empty.sql("CREATE VIEW b.early AS SELECT d.f() + n n FROM d.v")
     empty.sql("CREATE VIEW c.late AS SELECT n FROM b.early")
     good = empty.content(*names)
+    granted = routine_grants(empty)
     steward.backup()
     empty.sql("DROP VIEW c.late, b.early, d.v; DROP FUNCTION d.f")
     spoilt = empty.content(*names)
@@ -125,7 +126,6 @@ def test_a_schema_whose_view_has_to_wait_does_not_hold_up_the_others(empty: Any,
     steward.undo()
     assert empty.content(*names) == spoilt
     empty.sql("".join(f"DROP DATABASE {name};" for name in names))
-    granted = routine_grants(empty)  # They outlast their schemas.
     steward.restore()
     assert empty.content(*names) == good
     assert routine_grants(empty) == granted

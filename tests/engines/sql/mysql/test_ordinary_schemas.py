@@ -17,6 +17,7 @@ import pytest
 
 from hasteward_sql.mysql.facts import table_offsets
 
+from tests.engines.sql.mysql.support.binlog_kit import logged_site
 from tests.engines.sql.mysql.support.inventory import accounts, differences, objects
 from tests.engines.standalone.support import standalone_kit
 
@@ -208,8 +209,25 @@ def test_an_aged_schema_is_restored_exactly_except_for_a_trigger_that_no_server_
         ]
         assert mariadb.sql("SHOW GRANTS FOR low") == low
         assert "GRANT `low` TO `high`" in mariadb.sql("SHOW GRANTS FOR high")
-        steward.undo()
+        undone = steward.undo()
         assert set(differences(spoilt, objects(mariadb))) == {"aged.stale"}
+        assert (undone.undone, undone.lacks) == (("schema aged is put back",), lacks)
     finally:
         drops = "".join(f"DROP DATABASE `{name}`;" for name in mariadb.schemas())
         mariadb.sql(f"SET foreign_key_checks = 0; {drops} DROP ROLE IF EXISTS low, high")
+
+
+def test_an_undo_that_cannot_recreate_a_trigger_exits_with_5() -> None:
+    with logged_site() as site:
+        site.said("backup")
+        site.sql("CREATE TRIGGER a.stale BEFORE DELETE ON a.t FOR EACH ROW SET @x = OLD.x")
+        site.sql("ALTER TABLE a.t DROP x")
+        site.said("restore", "--database", "a", "--yes")
+
+        text = site.said("undo", "--yes", status=5)
+
+        assert (
+            "Not all has come back: lacks: trigger stale in a: Unknown column 'x' in 'OLD' USE `a`;" in text
+        )
+        assert "as before" not in text
+        assert "all changes" not in text

@@ -90,6 +90,7 @@ def test_the_last_restore_is_undone_when_no_repair_is_unfinished(cli: Any, resto
         "untriaged": False,
         "tries": [],
         "further": "",
+        "lacks": [],
         "cluster": {"engine": "toy", "namespace": "db", "name": "box"},
         "run": restored,
         "undone": ["box is what it was before"],

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput, Refused
+from hasteward.domain.lacks import Lack
 from hasteward.domain.repair import RepairRequest
 from hasteward.domain.suggestion import Suggestion
 from hasteward.pipelines.common.approval import guarded
@@ -27,7 +28,8 @@ class UndoResult:
     undo. `kept` names where the data is that was live until then. `unseen` is the reason if it could not be
     determined whether there is a restore to undo. `untriaged` means that the engine does not triage this
     cluster, so no triage is suggested. `tries` are the unfinished restores before `run` that were undone with
-    it, and `further` is an older restore of the same data that can be undone next.
+    it, and `further` is an older restore of the same data that can be undone next. `lacks` is as in
+    `PutBack`.
     """
 
     run: str
@@ -38,6 +40,7 @@ class UndoResult:
     untriaged: bool = False
     tries: tuple[str, ...] = ()
     further: str = ""
+    lacks: tuple[Lack, ...] = ()
 
 
 def undo(

@@ -49,6 +49,7 @@ COMMAND = Command(
     settings=(YES, CONFIRM, OBJECT, *CLUSTER, *SHARE),
     ignores=REPOSITORY_FLAGS,
     exit_codes={
+        ExitCode.PARTIAL: "the restore is undone, but something that it had replaced has not come back",
         ExitCode.INVALID: "a value is invalid, or the unfinished repair belongs to another run",
         ExitCode.DEPENDENCY: "the Kubernetes API cannot be reached, or a privilege is missing",
         ExitCode.REFUSED: "the run can no longer be undone, a fence protects data, confirmation is missing,"

@@ -100,10 +100,12 @@ def undo(
         raise nothing_kept(run)
     undone = list(outcome.undone)
     kept = list(outcome.kept)
+    lacks = list(outcome.lacks)
     for number, try_run in enumerate(() if outcome.planned_only else earlier.tries, 1):
         step = _undo_try(engine, _of_step(context, number), cluster, try_run, after=outcome.run)
         undone += [line for line in step.undone if line not in undone]
         kept += [f"{name} (with what was written between the tries)" for name in step.kept]
+        lacks += [lack for lack in step.lacks if lack not in lacks]
     return UndoResult(
         outcome.run,
         tuple(undone),
@@ -112,6 +114,7 @@ def undo(
         untriaged=outcome.untriaged,
         tries=earlier.tries,
         further=earlier.further,
+        lacks=tuple(lacks),
     )
 
 

@@ -6,8 +6,11 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.app.output.document import Result
-from hasteward.app.output.results import ClusterData, PlanData
-from hasteward.domain.errors import InvalidInput
+from hasteward.app.output.event_lines import lacks_data
+from hasteward.app.output.report import error_data
+from hasteward.app.output.results import ClusterData, ErrorData, LackData, PlanData
+from hasteward.domain.errors import ExitCode, InvalidInput
+from hasteward.domain.lacks import Lack, LackKind, errors_about
 from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.ports.request import ClusterRequest
 from hasteward_commands import permissions
@@ -23,7 +26,7 @@ class UndoData(Result):
     """What was undone. `run` is the run that was undone, empty if there was none. `kept` says where the data
     is that was live until then. `untriaged` means that the engine triages other clusters, but not this one.
     `tries` are the unfinished restores before `run` that are undone with it. `further` is the command that
-    undoes the restore before these, if that is still possible.
+    undoes the restore before these, if that is still possible. `lacks` is what has not come back.
     """
 
     cluster: ClusterData
@@ -35,12 +38,25 @@ class UndoData(Result):
     untriaged: bool = False
     tries: tuple[str, ...] = ()
     further: str = ""
+    lacks: tuple[LackData, ...] = ()
+
+    @property
+    def status(self) -> ExitCode:
+        """The exit status: PARTIAL if anything has not come back."""
+        return ExitCode.PARTIAL if self.lacks else ExitCode.OK
+
+    @property
+    def errors_within(self) -> tuple[ErrorData, ...]:
+        """The errors that explain the status PARTIAL, if any."""
+        lacks = [Lack(LackKind(lack.kind), lack.name, lack.reason, lack.remedy) for lack in self.lacks]
+        return tuple(map(error_data, errors_about(lacks, done="the restore is undone")))
 
     def summarize(self) -> dict[str, Any]:
         """Return the summary of this result that a Job reports to the operator."""
         if self.dry_run and self.plan:
             return self.plan.summarize()
-        return {"restored": self.undone, "kept": self.kept}
+        lacks = {"lacks": [lack.with_remedy for lack in self.lacks]} if self.lacks else {}
+        return {"restored": self.undone, "kept": self.kept, **lacks}
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,4 +106,5 @@ class UndoRequest:
             untriaged=result.untriaged,
             tries=result.tries,
             further=self.cluster.command("undo", result.further) if result.further else "",
+            lacks=lacks_data(result.lacks),
         )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from hasteward.cli.common_text import dry_run, flags
+from hasteward.cli.common_text import dry_run, flags, lacks
 from hasteward.cli.paint import Paint
 from hasteward.domain.suggestion import Hint, Suggestion
 
@@ -33,9 +33,13 @@ def undo(
         yield "There is nothing to undo: no repair is unfinished, and no restore is left to undo."
     else:
         tries = "".join(f", and of its earlier try {run}" for run in data.tries)
-        yield f"{paint.good('Undone')}: all changes of run {data.run}{tries}"
+        extent = "run" if data.lacks else "all changes of run"
+        yield f"{paint.good('Undone')}: {extent} {data.run}{tries}"
         yield from (f"  {text}" for text in data.undone)
         yield from (f"  kept: {text}" for text in data.kept)
+        if data.lacks:
+            yield paint.bad("Not all has come back:")
+            yield from lacks(data.lacks, "  lacks: ")
         if data.further:
             yield Hint("This data is from an earlier restore. To undo that too: ", data.further)
     if has_triage and not (data.dry_run or data.untriaged):

@@ -123,11 +123,14 @@ def test_what_no_longer_fits_is_named(server: Any, steward: Any) -> None:
     lacks = steward.restore("s", table="orders", keep_old=False).lacks
 
     assert [text.partition(" is left out: ")[0] for text in warned(steward, "restore.left_out")] == [
-        "trigger stale in s",
         "account clerk@% does not exist, so this",
     ]
-    assert [lack.name for lack in lacks[:2]] == ["trigger z in s", "foreign key orders.away in s"]
-    assert [lack.text for lack in lacks[2:]] == [
+    assert {lack.name for lack in lacks[:3]} == {
+        "trigger z in s",
+        "trigger stale in s",
+        "foreign key orders.away in s",
+    }
+    assert [lack.text for lack in lacks[3:]] == [
         "the parents for foreign key items.items_ibfk_1 in s: 2 rows without a parent in s.orders",
         "the parents for foreign key orders.orders_ibfk_1 in s: 1 row without a parent in s.customers",
     ]

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 import sweeps
 
+from hasteward.app.output.steps import CurrentStep
 from hasteward.domain.errors import Refused, RunFailed
 from hasteward_sql import mysql
 from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, SWAPPED, WAITING, Schema
@@ -68,6 +69,24 @@ def test_dying_at_any_command_of_a_restore_into_an_empty_server_leaves_all_or_no
         assert (tiny.schemas(), tiny.content("tiny")) == (["tiny"], good), at
         assert tiny.sql("SHOW GRANTS FOR clerk@localhost") == granted, at
     tiny.sql("DROP USER clerk@localhost")
+
+
+@pytest.mark.servers
+def test_an_interruption_in_the_swap_names_that_step(tiny: Any, steward: Any) -> None:
+    steward.backup()
+    step = CurrentStep()
+
+    def interrupt_the_swap(_argv: object) -> None:
+        if not step.text and any(name.startswith("hasteward_old_") for name in tiny.schemas()):
+            for event in steward.reporter.events:
+                step.follow(event)
+            raise KeyboardInterrupt
+
+    steward.host = standalone_kit.Watched(steward.host, interrupt_the_swap)
+    with pytest.raises(KeyboardInterrupt):
+        steward.restore("tiny")
+
+    assert step.text == "restore (making the loaded data live)"
 
 
 @pytest.mark.servers

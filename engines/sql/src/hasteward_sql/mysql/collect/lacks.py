@@ -9,7 +9,8 @@ from hasteward_sql.mysql.collect.client import Server
 def report_lack(context: EngineContext, server: Server, lack: Lack) -> None:
     """Add `lack` to the result of the restore into `server`. A run that has no such list warns."""
     if server.omissions.lacks is None:
-        #: An undo or a scratch server could not create an object. The text has the reason and the remedy.
+        #: An object could not be created, in a scratch server or in data that is replaced next.
+        #: The text has the reason and the remedy.
         context.reporter.emit(Warned("restore.left_out", f"{lack.text}; {lack.remedy}"))
     else:
         server.omissions.lacks.append(lack)

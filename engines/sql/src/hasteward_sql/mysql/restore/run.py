@@ -178,6 +178,8 @@ class _Restore:
         with self.recorder.attempt():
             try:
                 loading = self._load_with_placeholders(group)
+                if not self.server.scratch:
+                    self.context.reporter.emit(PhaseStarted("restore", "making the loaded data live"))
                 if self.target.items[0].replaces_rows:
                     return self._replace_rows(loading)
                 self._take_out_damaged_tables()

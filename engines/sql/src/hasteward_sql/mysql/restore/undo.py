@@ -18,6 +18,7 @@ from hasteward import (
     GivenUp,
     HastewardError,
     Hint,
+    Lack,
     PhaseStarted,
     Plan,
     PutBack,
@@ -35,9 +36,11 @@ from hasteward_sql.comparison.replaced_keys import KeyDoubts
 from hasteward_sql.mysql.collect.catalog import read_schemas
 from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.collect.history import Recorder, Survey, read_survey
+from hasteward_sql.mysql.collect.lacks import report_lack
 from hasteward_sql.mysql.collect.lock import locked, require_idle
 from hasteward_sql.mysql.collect.marks import KeptSchema, interrupted_run, kept_name
 from hasteward_sql.mysql.facts.program_rewrite import Rewrite
+from hasteward_sql.mysql.facts.rejections import Omissions
 from hasteward_sql.mysql.restore.counters import forecast
 from hasteward_sql.mysql.restore.counters.raiser import CounterRaiser, recorded_moves
 from hasteward_sql.mysql.restore.kept_usage import record_baselines
@@ -137,14 +140,10 @@ def undo_restore(
         end_orphans(locked_context, server.place)
         current = survey_again(locked_context, server, survey)
         _require_unchanged(chosen, planned=survey, current=current)
-        messages = finish_interrupted(locked_context, server, schemas)
-        locked_context.reporter.emit(PhaseStarted("undo", f"reverting run {run_to_undo}"))
-        if messages:
-            current = read_survey(locked_context, server)
-        outcome = _put_back(locked_context, server, run_to_undo, chosen, current, key_doubts=key_doubts)
+        outcome = _carry_out(locked_context, server, run_to_undo, chosen, current, key_doubts=key_doubts)
         record_baselines(locked_context, server, outcome.kept)
     access.report(context, {})
-    return replace(outcome, undone=(*messages, *outcome.undone, *taken_out))
+    return replace(outcome, undone=(*outcome.undone, *taken_out))
 
 
 def _check_access(
@@ -337,6 +336,39 @@ def _describe_step(kept: KeptSchema, old: str) -> str:
     return f"swap the tables of {kept.live} and {kept.name} in one RENAME"
 
 
+def _carry_out(
+    context: EngineContext,
+    server: Server,
+    run: str,
+    planned: Mapping[KeptSchema, SwapNames],
+    survey: Survey,
+    *,
+    key_doubts: KeyDoubts,
+) -> PutBack:
+    """Finish what interrupted runs have left, then undo `run`, and collect what does not come back."""
+    lacks: list[Lack] = []
+    collecting = replace(server, omissions=Omissions(lacks=lacks))
+    messages = finish_interrupted(context, collecting, [kept.live for kept in planned])
+    context.reporter.emit(PhaseStarted("undo", f"reverting run {run}"))
+    if messages:
+        survey = read_survey(context, server)
+    if _still_kept(survey, run, planned):
+        # The data that lacks these is about to be replaced, so they are only warnings.
+        for lack in lacks:
+            report_lack(context, server, lack)
+        lacks.clear()
+    outcome = _put_back(context, collecting, run, planned, survey, key_doubts=key_doubts)
+    return replace(outcome, undone=(*messages, *outcome.undone), lacks=tuple(lacks))
+
+
+def _still_kept(
+    survey: Survey, run: str, planned: Mapping[KeptSchema, SwapNames]
+) -> dict[KeptSchema, SwapNames]:
+    """Return the `planned` swaps that `finish_interrupted` has not done already."""
+    present = {(kept.run, kept.live, kept.name) for kept in survey.kept}
+    return {kept: names for kept, names in planned.items() if (run, kept.live, kept.name) in present}
+
+
 def _put_back(
     context: EngineContext,
     server: Server,
@@ -347,9 +379,7 @@ def _put_back(
     key_doubts: KeyDoubts,
 ) -> PutBack:
     """Carry out the approved undo of `run`: swap its schemas back, or put its table back, and report that."""
-    # `finish_interrupted` may already have done some of the planned work.
-    still_kept = {(kept.run, kept.live, kept.name) for kept in survey.kept}
-    chosen = {kept: names for kept, names in planned.items() if (run, kept.live, kept.name) in still_kept}
+    chosen = _still_kept(survey, run, planned)
     recorder = Recorder(context, server, survey, [kept.live for kept in planned])
     announce = partial(recorder.swapped, undo=True)
     swaps = [names for kept, names in chosen.items() if not kept.table]
@@ -387,7 +417,7 @@ def _put_back(
     remaining = read_schemas(context, server, *vacated) if vacated else {}
     undone = []
     for kept in chosen:
-        message = _describe_result(survey, kept, remaining)
+        message = _describe_result(survey, kept, remaining, is_exact=not server.omissions.lacks)
         undone.append(message)
         context.reporter.emit(StepDone("undo", message))
     # Only moving a removed table back displaces nothing, and so keeps nothing.
@@ -397,7 +427,7 @@ def _put_back(
     return PutBack(run, (*undone, *counters.raised), tuple(newly_kept))
 
 
-def _describe_result(survey: Survey, kept: KeptSchema, remaining: Collection[str]) -> str:
+def _describe_result(survey: Survey, kept: KeptSchema, remaining: Collection[str], *, is_exact: bool) -> str:
     """Return the message that says what an undo has done to one schema or table.
 
     `remaining` are the schemas that the undo would have dropped, but that still exist.
@@ -407,7 +437,9 @@ def _describe_result(survey: Survey, kept: KeptSchema, remaining: Collection[str
         return f"{what} is put back without {', '.join(lost)}"
     if kept.live in remaining:
         return f"{what} stays, because it is not empty; its restored tables are set aside"
-    return f"{what} is gone" if kept.made else f"{what} is as before the restore"
+    if kept.made:
+        return f"{what} is gone"
+    return f"{what} is as before the restore" if is_exact else f"{what} is put back"
 
 
 def _put_table_back(

@@ -158,6 +158,7 @@ def execute(context: EngineContext, target: PreparedRestore, source: RestoreSour
     is_live = False
     try:
         loader.load(source)
+        context.reporter.emit(PhaseStarted("restore", "making the loaded data live", of_live_data=True))
         with swap_session(context, swap_context, [item.name for item in target.items]):
             swap_context.destination.check_unchanged(context)
             exchanges = _exchanges(context, target)

@@ -51,8 +51,8 @@ _PERMANENT_ERRORS = {
     *(1022, 1359, 1823, 1826),  # a name is taken
     *(1133, 1410),  # an account is gone
 }
-#: Nobody can have these back: the grant of a dropped account, and a trigger that had lost its column.
-_NO_LACK = re.compile(r"ERROR (?:1133|1410) |ERROR 1054 .* in '(?:OLD|NEW)'")
+#: Nobody needs the grant of a dropped account.
+_NO_LACK = re.compile(r"ERROR (?:1133|1410) ")
 _FROM_EXPORT = "create it from its definition in hasteward export"
 
 
