@@ -33,6 +33,9 @@ def berlin(request: pytest.FixtureRequest) -> Iterator[tzinfo | None]:
         ("2:31\u202fPM", "12-29 13:31"),
         ("12:05am", "12-28 23:05"),
         ("Yesterday 23:50", "12-28 22:50"),
+        ("yesterday at 2pm", "12-28 13:00"),
+        ("yesterday, 9 AM UTC", "12-28 09:00"),
+        ("an hour ago", "12-29 13:00"),
         ("2026-12-29 14:31", "12-29 13:31"),
         ("2026-12-29T13:31:05z", "12-29 13:31:05"),
         ("2026-12-29 14:31:05.123456+01", "12-29 13:31:05.123456"),
@@ -57,7 +60,8 @@ def test_a_time_means_one_moment(berlin: tzinfo | None, text: str, utc: str) -> 
 @pytest.mark.parametrize(
     "text",
     [
-        "2026-12-29",
+        "yesterday 14",
+        "last night",
         "01/02/2026 14:31",
         "25:00",
         "13:00 pm",
@@ -80,6 +84,7 @@ def test_any_other_form_is_refused(berlin: tzinfo | None, text: str) -> None:
 
 
 TWICE = "write '2026-10-25 02:30:00+02:00' for the first, '2026-10-25 02:30:00+01:00' for the second"
+DAY = "write '{0} 14:31', or '{0} 00:00' for the start of that day"
 FUTURE = "add the day or the zone: 'yesterday 23:50', '14:31 Europe/Berlin'"
 
 
@@ -87,6 +92,8 @@ FUTURE = "add the day or the zone: 'yesterday 23:50', '14:31 Europe/Berlin'"
     ("text", "cause", "code", "hint"),
     [
         ("2026-10-25 02:30", "occurs twice", "time.ambiguous", TWICE),
+        ("Yesterday", "is a whole day", "time.ambiguous", DAY.format("Yesterday")),
+        ("2026-12-29", "is a whole day", "time.ambiguous", DAY.format("2026-12-29")),
         ("2026-03-29 02:30", "did not exist", "time.invalid", ""),
         ("15:01", "in the future", "time.future", FUTURE),
     ],

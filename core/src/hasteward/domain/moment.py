@@ -10,12 +10,18 @@ from hasteward.domain.zone import zone_by_name
 
 _SPAN = r"(\d+) ?(s|secs?|seconds?|m|mins?|minutes?|h|hrs?|hours?|d|days?|w|weeks?) ?"
 _SECONDS = {"s": 1, "m": 60, "h": 3600, "d": 86400, "w": 7 * 86400}
+_DAY = r"\d{4}-\d\d-\d\d|today|yesterday"
+#: The minutes may be left out only before am or pm.
 _CLOCK = re.compile(
-    r"(?:(?P<day>\d{4}-\d\d-\d\d|today|yesterday)[ T])?(?P<hour>\d\d?)(?P<rest>:\d\d(?::\d\d(?:[.,]\d+)?)?)"
+    rf"(?:(?P<day>{_DAY})(?:,? (?:at )?|T))?"
+    r"(?P<hour>\d\d?)(?P<rest>:\d\d(?::\d\d(?:[.,]\d+)?)?|(?= ?[ap]m\b))"
     r"(?: ?(?P<half>[ap])m\b)? ?(?P<zone>[a-z+-]\S*)?",
     re.IGNORECASE,
 )
-_FORMS = "write 14:31, '2026-12-29 14:31:05' or '10 minutes ago'; a zone is UTC, +01:00 or Europe/Berlin"
+_FORMS = (
+    "write 14:31, 'yesterday 14:31', '2026-12-29 14:31:05' or '10 minutes ago';"
+    " a zone is UTC, +01:00 or Europe/Berlin"
+)
 _NOON = 12
 
 
@@ -38,6 +44,12 @@ def parse_moment(text: str, now: datetime, zone: tzinfo | None, flag: str) -> da
 def parse_time(text: str, now: datetime, zone: tzinfo | None, flag: str, forms: str) -> datetime:
     """Like `parse_moment`, but the time may be in the future. `forms` is the hint for an invalid text."""
     text = " ".join(text.split())
+    if re.fullmatch(_DAY, text, re.IGNORECASE):
+        raise InvalidInput(
+            f"{flag}: {text} is a whole day, and needs a time of day",
+            hint=f"write '{text} 14:31', or '{text} 00:00' for the start of that day",
+            code="time.ambiguous",
+        )
     try:
         meanings = [_with_fixed_offset(moment, zone) for moment in _possible_moments(text, now, zone)]
     except ValueError, OverflowError:
@@ -61,8 +73,9 @@ def _possible_moments(text: str, now: datetime, local: tzinfo | None) -> list[da
     The text is relative (``1h 5m ago``) or a clock time (``yesterday 2:31 pm CET``). Raises ValueError if
     it is neither.
     """
-    if re.fullmatch(f"(?:{_SPAN})+ago", text.lower()):
-        seconds = sum(int(count) * _SECONDS[unit[0]] for count, unit in re.findall(_SPAN, text.lower()))
+    spans = re.sub(r"^an? ", "1 ", text.lower())
+    if re.fullmatch(f"(?:{_SPAN})+ago", spans):
+        seconds = sum(int(count) * _SECONDS[unit[0]] for count, unit in re.findall(_SPAN, spans))
         return [now.replace(microsecond=0) - timedelta(seconds=seconds)]
     typed = _CLOCK.fullmatch(text)
     if typed is None or (typed["half"] and int(typed["hour"]) > _NOON):
@@ -90,7 +103,7 @@ def _wall_time(typed: re.Match[str], today: date) -> datetime:
     day_text = (typed["day"] or "today").lower()
     named_days = {"today": today, "yesterday": today - timedelta(days=1)}
     day = named_days.get(day_text) or date.fromisoformat(day_text)
-    return datetime.combine(day, time.fromisoformat(f"{hour:02}{typed['rest']}"))
+    return datetime.combine(day, time.fromisoformat(f"{hour:02}{typed['rest'] or ':00'}"))
 
 
 def _occurrences(wall_time: datetime, zone: tzinfo | None) -> list[datetime]:
