@@ -368,8 +368,11 @@ def _complete_status(
     This adds the reasons for attention, what no backup covers, the times of jobs, and a row for each cluster
     that is only known by its backups.
     """
-    scheduled = timetables(evidence)
+    scheduled = dict(timetables(evidence))
     known = facts_by_subject(evidence)
+    for cluster, timetable in scheduled.items():
+        if any(isinstance(fact, Uncovered) and fact.has_lost_its_job for fact in known[cluster]):
+            scheduled[cluster] = replace(timetable, managed=False, next_run=None, next_command="")
     evidence = list(evidence)
     rows = []
     for row in (*data.clusters, *_rows_known_by_backups(scheduled, data.clusters)):
@@ -377,8 +380,7 @@ def _complete_status(
         # `row.table` is the cluster's name in the configuration, if it has one.
         flags = Flags(cluster=row.table) if row.table else cluster.flags
         facts: list[Fact] = [Triaged(row.state, row.reason, flags)]
-        if row.table and not row.policy:
-            # `_uncovered_rows` drops this again if a job or a crontab backs the cluster up.
+        if row.table and not row.policy and cluster not in scheduled:
             facts.append(Uncovered(str(cluster), "no backup of it is scheduled", Suggestion("get jobs")))
         evidence.append(Evidence(cluster, tuple(facts)))
         policy = row.policy or scheduled.get(cluster)
@@ -396,7 +398,7 @@ def _complete_status(
         data,
         clusters=tuple(rows),
         reasons=reasons_of(evidence, data.time),
-        uncovered=_uncovered_rows(evidence, scheduled),
+        uncovered=_uncovered_rows(evidence, scheduled, rows),
         notes=tuple(notes),
         machine_notes=machine_notes_of(evidence),
         recoverable=machine.recoverable(row.cluster for row in rows) if machine else (),
@@ -430,18 +432,29 @@ def _unlisted_evidence(unlisted: UnlistedData) -> Evidence:
 
 
 def _uncovered_rows(
-    evidence: Sequence[Evidence], scheduled: Collection[ClusterRef]
+    evidence: Sequence[Evidence],
+    scheduled: Mapping[ClusterRef, ClusterPolicyData],
+    clusters: Sequence[ClusterStatusData],
 ) -> tuple[UncoveredData, ...]:
     """Return what is reported as not covered, except for clusters whose backups are `scheduled` after all.
 
-    A cluster is listed once. Other data on the machine is listed once for each distinct text.
+    A cluster is listed once. Other data on the machine is listed once for each distinct text. A server
+    that the configuration omits is not listed if a crontab or another file backs it up under its name.
     """
+    kept_up = {cluster for cluster, timetable in scheduled.items() if timetable.managed}
+    known_by_backups = {
+        row.cluster for row in clusters if not row.table and row.state == TriageState.UNTRIAGED
+    }
+    saved_otherwise = {cluster.name for cluster in kept_up if ClusterData.of(cluster) in known_by_backups}
     rows = {}
     for item in evidence:
-        if item.subject in scheduled:
+        if item.subject in kept_up:
             continue
         for fact in item.facts:
-            if isinstance(fact, Uncovered):
+            if not isinstance(fact, Uncovered) or fact.name in saved_otherwise:
+                continue
+            # A retired cluster has lost its job on purpose.
+            if item.subject in scheduled or not fact.has_lost_its_job:
                 detail = fact.text if item.subject == "" else ""
                 rows[fact.name, detail] = UncoveredData(fact.name, fact.text, fact.next)
     return tuple(rows.values())

@@ -187,7 +187,7 @@ def _status_cells(
     if _is_only_backed_up(row):
         if is_starting and row.policy and not (row.last_backup or row.policy.last_backup):
             return paint.warn("pending"), "no backup yet"
-        state = paint.good("protected") if row.policy else paint.dim("unscheduled")
+        state = paint.good("protected") if row.policy and row.policy.managed else paint.dim("unscheduled")
         return state, ""
     marks: dict[str, Callable[[str], str]] = {
         TriageState.HEALTHY: paint.good,

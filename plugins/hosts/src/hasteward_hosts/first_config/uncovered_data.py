@@ -131,7 +131,8 @@ def _describe_server(engine: str, server: LocalCluster, name: str) -> Uncovered:
     table = {"engine": engine, "via": shlex.join(server.prefix), **server.options}
     if server.namespace:
         table["namespace"] = server.namespace
-    text = f"no backup covers {server.about}; add [clusters.{name}] with {', '.join(assignments(table))}"
+    keys = ", ".join(assignments(table))
+    text = f"{server.about} is not in the configuration file; add [clusters.{name}] with {keys}"
     flags = [
         Flag(f"--{key.replace('_', '-')}", None if value is True else str(value))
         for key, value in table.items()

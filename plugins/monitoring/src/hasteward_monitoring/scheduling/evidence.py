@@ -145,11 +145,15 @@ class Obstacle:
 
 @dataclass(frozen=True, slots=True)
 class Uncovered:
-    """Data that no backup covers. It is shown, but needs no attention: nothing was promised for it."""
+    """Data that no backup covers. It is shown, but needs no attention: nothing was promised for it.
+
+    `has_lost_its_job` means that the schedule which the cluster's backups record is no longer followed.
+    """
 
     name: str
     text: str
     next: str
+    has_lost_its_job: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
@@ -15,7 +16,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.snapshots.gaps import SAVED_WITH_GAP
 from hasteward.domain.snapshots.listing import SnapshotType
-from hasteward.domain.snapshots.tags import selection_of
+from hasteward.domain.snapshots.tags import selection_of, tag_text, text_tag
 from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.ports.request import RepositoryRequest
 from hasteward_commands.fleet import rules
@@ -23,9 +24,9 @@ from hasteward_commands.inference.repositories import named_repository
 from hasteward_hosts.jobs.config.tables import Jobs, PlannedJob
 from hasteward_hosts.jobs.reporting.log_jobs import scheduled_logs
 from hasteward_hosts.jobs.state.former_clusters import FormerClusters
-from hasteward_hosts.jobs.state.history import JobAttempt, JobHistory
+from hasteward_hosts.jobs.state.history import JobAttempt, JobHistory, job_key
 from hasteward_monitoring.listings import Listings, RepositoryContents
-from hasteward_monitoring.scheduling.evidence import Evidence, Fact, FailedRun, Obstacle, Scheduled
+from hasteward_monitoring.scheduling.evidence import Evidence, Fact, FailedRun, Obstacle, Scheduled, Uncovered
 from hasteward_monitoring.scheduling.promise import PATIENCE
 
 #: the repository shows whether any machine has done these jobs, so a skip does not count as done
@@ -123,6 +124,7 @@ def job_evidence(inputs: Inputs, listings: Listings) -> Iterator[Evidence]:
     asked.
     """
     scopes = []
+    is_file_valid = True
     try:
         file = Jobs(inputs)
         for planned in file.planned():
@@ -131,13 +133,41 @@ def job_evidence(inputs: Inputs, listings: Listings) -> Iterator[Evidence]:
                 scopes.append(scope)
                 _require_former_clusters(file, scope)
             except HastewardError as error:
+                is_file_valid = False
                 yield _cannot_run(f"job {planned.job.name}", error)
     except HastewardError as error:
+        is_file_valid = False
         yield _cannot_run("the jobs", error)
     listings.read(request for scope in scopes for request in scope.repositories)
     survey = _JobSurvey(scopes, listings, inputs.execution.clock.now())
     for scope in scopes:
         yield from survey.evidence_for(scope)
+    if is_file_valid:
+        yield from _clusters_without_their_job(file.path, scopes, listings)
+
+
+def _clusters_without_their_job(
+    file: str, scopes: Sequence[_JobScope], listings: Listings
+) -> Iterator[Evidence]:
+    """Yield evidence for each cluster that the jobs of this `file` have backed up, and no longer do.
+
+    Its backups still record a schedule, by which it would count as protected until the next one is late. The
+    job's history on this machine tells it from the jobs of other files and machines.
+    """
+    backed_up = {scope.clusters[0] for scope in scopes if scope.planned.job.promise == "backup"}
+    repositories = {scope.planned.repository: scope.repositories[0] for scope in scopes if scope.repositories}
+    for name, repository in repositories.items():
+        (contents,) = listings.read([repository])
+        for backups in contents.backups.values():
+            tags = next((entry.snapshot.tags for entry in backups if entry.snapshot.tags.schedule), None)
+            if tags is None or tags.host != text_tag(os.uname().nodename):
+                continue
+            cluster = ClusterRef(tags.engine, tags.namespace, tags.cluster)
+            job, _, table = tag_text(tags.schedule_name).partition("/")
+            if cluster not in backed_up and JobHistory(job_key(file, job, table, name)).last():
+                text = f"no job of {file} backs it up any more"
+                fact = Uncovered(str(cluster), text, Suggestion("get jobs"), has_lost_its_job=True)
+                yield Evidence(cluster, (fact,))
 
 
 def _require_former_clusters(file: Jobs, scope: _JobScope) -> None:
