@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
@@ -17,8 +18,9 @@ from hasteward.config.resolve import Origin, Settings
 from hasteward.domain.errors import DependencyError
 from hasteward.domain.text import without_passwords
 
+_NARROWING = {setting.name for setting in SELECTION}
 #: the settings that choose a part of a cluster, besides options of its engine
-_SELECTING = {setting.name for setting in SELECTION} | {"instance", "method"}
+_SELECTING = _NARROWING | {"instance", "method"}
 
 
 def sends_messages(settings: Settings) -> bool:
@@ -38,6 +40,7 @@ def describe_work(work: Assignment, settings: Settings, suggest: Suggest) -> Ass
         repository=_table_name(settings, "backups_path") or location,
         location=location,
         selection=_selection(settings, *Origin),
+        wider_selection=_selection(settings, *Origin, without_flags=_NARROWING),
     )
 
 
@@ -65,11 +68,12 @@ def _table_name(settings: Settings, name: str) -> str:
     return settings.resolved(name).table if name in settings else ""
 
 
-def _selection(settings: Settings, *origins: Origin) -> str:
+def _selection(settings: Settings, *origins: Origin, without_flags: Collection[str] = ()) -> str:
     """Return the settings from `origins` that select the data, as sorted ``name=value`` pairs."""
     pairs = []
     for value in settings.all():
         selects_data = value.setting.engine or value.setting.name in _SELECTING
-        if selects_data and value.origin in origins and value.origin is not Origin.DEFAULT:
+        is_left_out = value.origin is Origin.FLAG and value.setting.name in without_flags
+        if selects_data and value.origin in set(origins) - {Origin.DEFAULT} and not is_left_out:
             pairs.append(f"{value.setting.name}={value.shown}")
     return " ".join(sorted(pairs))

@@ -187,6 +187,7 @@ class Session(Inputs):
         """Add what notifications need to `work`: names, repository, selection and the last success."""
         from hasteward.cli.assignment import describe_work, identify_command
 
+        work = replace(work, is_at_terminal=self.console.interactive)
         described = describe_work(work, self.settings, self.console.suggest)
         return identify_command(described, self.settings, answer)
 

@@ -52,7 +52,8 @@ class RunPart:
     then recovered, as in "shop: backup".
 
     `kind` is ``notice`` for a message that is sent once and is not an alarm, ``accepted`` for a gap that a
-    person has accepted, and ``explained`` for a failure that other parts describe in more detail.
+    person has accepted, and ``explained`` for a failure that other parts describe in more detail. It is
+    ``mistake`` for a command that a person has mistyped or not confirmed at a terminal, which is no news.
     """
 
     key: str
@@ -60,14 +61,14 @@ class RunPart:
     error: str = ""
     text: tuple[str, ...] = ()
     topic: str = ""
-    kind: Literal["", "notice", "accepted", "explained"] = ""
+    kind: Literal["", "notice", "accepted", "explained", "mistake"] = ""
     scope: str = ""
     covers: tuple[str, ...] = ()
     job: str = ""
 
     @property
     def is_alarm(self) -> bool:
-        """Whether the part needs attention: it has an error, and is not a notice, accepted or explained."""
+        """Whether the part needs attention: it has an error, and is of no special `kind`."""
         return bool(self.error) and not self.kind
 
     @property

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from hasteward.app import traits
 from hasteward.app.observing.assignment import Assignment
 from hasteward.app.output.results import Envelope
+from hasteward.domain.errors import ExitCode
 from hasteward.domain.run import RunPart
 from hasteward.domain.snapshots.gaps import MORE_GAPS, UNCOMPARED, BackupGap
 from hasteward.domain.suggestion import Advised, CommandHint, Suggestion, suggestions_in
@@ -56,6 +57,8 @@ def parts_of(work: Assignment, answer: Envelope) -> list[RunPart]:
     resolve it.
     """
     topic = titled(work.subject, answer.command)
+    if _is_mistake(work, answer):
+        return [RunPart(work.key, topic, kind="mistake")]
     covers = _checked_scopes(work, answer)
     outcome = RunPart(work.key, topic, covers=covers)
     if answer.success and not answer.warnings and not gaps_of(answer):
@@ -84,8 +87,24 @@ def parts_of(work: Assignment, answer: Envelope) -> list[RunPart]:
         else:  # the failure of the work itself
             part = reason_part(work.subject, reason)
             outcome = replace(part, key=work.key, job=failure_job_key(job) if job else "")
+            if answer.command == "backup" and not work.is_job:
+                # Nobody may repeat this command, so any backup that saves its data ends the alarm.
+                outcome = replace(outcome, scope=_series_scope(replace(work, selection=work.wider_selection)))
     findings.extend(_dropped_database_notices(work, answer))
     return [replace(outcome, topic=topic, covers=covers), *findings]
+
+
+def _is_mistake(work: Assignment, answer: Envelope) -> bool:
+    """Return whether a person at a terminal has mistyped the command, or was told that it changes nothing.
+
+    The same error is an alarm without a terminal, or if the very command has worked before: a cron line fails
+    like that when its database is gone, and nobody reads its output.
+    """
+    if not work.is_at_terminal or work.succeeded or not answer.errors:
+        return False
+    is_invalid = answer.exit_code in {ExitCode.USAGE, ExitCode.INVALID}
+    is_refused_restore = answer.command == "restore" and answer.exit_code == ExitCode.REFUSED
+    return is_invalid or is_refused_restore or answer.errors[0].code == "gate.yes"
 
 
 def _series_scope(work: Assignment) -> str:
@@ -109,7 +128,7 @@ def _dropped_database_notices(work: Assignment, answer: Envelope) -> Iterator[Ru
 
 def _checked_scopes(work: Assignment, answer: Envelope) -> tuple[str, ...]:
     """Return the scopes that the run has fully checked: alarms there are resolved unless found again."""
-    if _lists_all_gaps(answer):
+    if _lists_all_gaps(answer) or (answer.command == "logs" and answer.success):
         return (_series_scope(work),)
     if answer.command == "check" and answer.success:
         return (damage_key(work.location),)

@@ -138,6 +138,8 @@ class NotificationState:
         seen: dict[str, RunPart] = {}
         checked_scopes: set[str] = set()
         for part in parts:
+            if part.kind == "mistake":
+                continue  # it says nothing about the work, so an open alarm stays as it is
             checked_scopes.update(part.covers)
             # what both a run and the status after it have found is reported once, with the run's text
             if not (part.is_from_status and part.key in seen):

@@ -45,7 +45,7 @@ class Messages(ObserverHooks):
         if run.dry_run:
             return
         # The first part is the run itself. The others are its jobs and findings.
-        whole_run = outcome.parts[:1]
+        whole_run = tuple(part for part in outcome.parts[:1] if part.kind != "mistake")
         inner_parts = outcome.parts[1:]
         if run.verb not in self.verbs:
             # Accepted gaps count for every command. Otherwise the reminders of them would go on.

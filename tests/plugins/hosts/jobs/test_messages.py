@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import shlex
 import socket
+import sys
 from pathlib import Path
 from typing import Any
 
@@ -12,7 +13,7 @@ import pytest
 from job_machine import BOTH, HOST, Machine
 from receivers import Inbox, Mailbox
 
-from hasteward import Gap, Warned
+from hasteward import Gap, InvalidInput, Warned
 from hasteward.app.state import StateFile
 from hasteward.domain.suggestion import Advised
 from hasteward_hosts.jobs.state.history import JobHistory
@@ -334,3 +335,44 @@ def test_a_mail_server_that_does_not_answer_is_a_warning(command: str, host: Wat
     assert f"the mail server {server} does not answer" in silent.out + silent.err
     assert "canary" not in silent.out + silent.err
     assert (silent.code, host.mailbox.received) == (answering.code, [])
+
+
+@pytest.mark.parametrize("part", [(), ("--exclude-database", "logs")])
+def test_the_alarm_of_a_backup_by_hand_ends_when_a_job_saves_its_data(
+    part: tuple[str], host: Watched
+) -> None:
+    host.breaks("box")
+    assert host.told("backup", "-c", "box", *part) == "box: backup failed"
+    host.emits()
+
+    assert host.told("run") == "box: backup well again"
+
+
+def test_a_mistake_at_a_terminal_is_no_alarm_and_ends_none(
+    host: Watched, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    backup = ("backup", "-c", "box")
+    host.breaks("box", error=InvalidInput("there is no such database"))
+    assert host.told(*backup) == "box: backup failed", "nobody reads the output of cron"
+    monkeypatch.setattr(sys.stdin, "isatty", lambda: True)
+    monkeypatch.setattr(type(sys.stderr), "isatty", lambda _self: True)
+
+    assert [host.told(*backup), host.told("restore", "-c", "box", "--at", "yesterday")] == ["", ""]
+    host.emits()
+    assert host.told(*backup) == "box: backup well again"
+    host.breaks("box", error=InvalidInput("there is no such database"))
+    assert host.told(*backup) == "box: backup failed", "it has worked before, so it is not mistyped"
+
+
+def test_a_cluster_that_has_left_the_file_is_not_called_protected(host: Watched) -> None:
+    host.configured(BOTH)
+    host.told("run", "--due")
+    host.configured(BOX)
+
+    lines = host("get", "status").out.splitlines()
+
+    assert [(line.split()[1], line.split()[3], "backup in" in line) for line in lines[1:3]] == [
+        ("box", "healthy", True),
+        ("crate", "unscheduled", False),
+    ]
+    assert f"not covered toy/db/crate: no job of {host.file} backs it up any more" in lines

@@ -25,6 +25,10 @@ class Assignment:
     selection: str = ""
     succeeded: datetime | None = None
     is_job: bool = False
+    #: whether a person has typed the command at a terminal, and reads its answer there
+    is_at_terminal: bool = False
+    #: `selection` without the flags that narrow it to some databases or tables
+    wider_selection: str = ""
     #: splits a hint into lines; a command that can be pasted becomes a line of its own, a `CommandHint`
     advice: Callable[[str], list[str]] = str.splitlines
     #: completes a suggested command with the flags that address this data
