@@ -49,6 +49,26 @@ def test_an_error_is_in_the_index_as_it_is_printed(command: str, capsys: pytest.
     assert any(re.fullmatch(pattern, error["message"]) for pattern in patterns), (error, messages)
 
 
+@pytest.mark.parametrize(
+    "garbled",
+    [
+        pytest.param(r"[:;,] *$|^[:;,.]|[:;,] [:;,]| [,;]|(?<!\w)\(\)", id="punctuation without its clause"),
+        pytest.param(r"[a-z>)]\\<\w+>|\\<\w+>[a-z]{2}", id="a placeholder that touches a word"),
+        pytest.param(r"(?<![$\w]){[a-z_]+}|\\<(str|self|len|now)>", id="a trace of the code"),
+        pytest.param(r"^(\\<\w+>|\W)*$", id="no words"),
+        pytest.param(r"\b(are/is|is/are)\b", id="a choice that depends on another"),
+    ],
+)
+def test_no_entry_of_the_index_is_garbled(garbled: str) -> None:
+    page = (ROOT / "docs/reference/codes.md").read_text(encoding="utf-8")
+    rows = re.findall(r"^\| `([\w.-]+)` \|(?: \d+ \|)? (.*?) \|(?: (.*?) \|)?$", page, re.MULTILINE)
+    texts = [(code, message) for code, message, _ in rows]
+    texts += [(code, hint) for code, _, hints in rows for hint in hints.split(" *or* ") if hint]
+
+    assert len(rows) > 1000
+    assert [(code, text) for code, text in texts if re.search(garbled, text)] == []
+
+
 def test_a_missing_a_surplus_and_a_repeated_row_of_the_codes_fail() -> None:
     script = (
         "import codes; codes.require_rows({*'new told twice'.split()}, {'told'}, ['old', 'twice', 'twice'])"

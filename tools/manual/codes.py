@@ -14,7 +14,7 @@ from code_search import find_codes
 from messages import Message, messages
 from pieces import code, table
 from source_index import ROOT
-from templates import has_words
+from templates import has_words, tidied
 
 from hasteward.app.output import report
 from hasteward.cli.parsing.corrections import BadUsage
@@ -31,6 +31,8 @@ _VAGUE_CODES = {
     errors.DependencyError.code,
     errors.Unproven.code,
 }
+#: stands for a message or a hint that is put together wholly at run time
+_DEPENDS = "*depends on the case*"
 STATUSES = {
     ExitCode.OK: "The command succeeded.",
     ExitCode.FAILED: "The work failed.",
@@ -144,19 +146,19 @@ def _error_tables(all_errors: Sequence[Message]) -> Iterator[str]:
 
 
 def _text(message: Message) -> str:
-    return message.description or _escaped(message.text)
+    return message.description or (_escaped(message.text) if has_words(message.text) else _DEPENDS)
 
 
 def _hints(hints: Sequence[str]) -> str:
     literal = list(dict.fromkeys(filter(has_words, hints)))
     if hints and not literal:
-        return "*depends on the case*"
+        return _DEPENDS
     return " *or* ".join(map(_escaped, literal[:MAX_WORDINGS]))
 
 
 def _escaped(text: str) -> str:
     """Return a message as one line of Markdown, in which only backticks keep their meaning."""
-    pieces = re.split(r"(`[^`]+`)", " ".join(text.replace("\n", "; ").split()))
+    pieces = re.split(r"(`[^`]+`)", " ".join(tidied(text).replace("\n", "; ").split()))
     return "".join(
         piece if number % 2 else re.sub(r"[\\<*`\[]|(?<![a-zA-Z0-9])_", r"\\\g<0>", piece)
         for number, piece in enumerate(pieces)

@@ -22,6 +22,10 @@ _SENTENCES = {"code", "text", "message", "hint", "remedy", "why", "problem", "ca
 _LISTINGS = {"some_of", "some", "counted"}
 #: These methods return their subject in another form, so ``name.strip()`` is shown as ``<name>``.
 _EDITS = {*dir(str), *dir(dict), "decode", "total_seconds", "isoformat"} - {"join"}
+#: Reading these functions would show their optional parts, or the names of their variables.
+_SHOWN_AS = {"format_moment": "<time>", "describe_snapshot": "<id> of <time> UTC", "line_of": "<number>"}
+#: Names in the code that would mislead as placeholders.
+_LABELS = {"strerror": "reason", "errno": "reason", "short_id": "id"}
 #: A longer constant is a script, not a sentence.
 _MAX_CHARACTERS = 500
 _WORD = re.compile(r"[\w-]+")
@@ -30,6 +34,17 @@ _WORD = re.compile(r"[\w-]+")
 def has_words(text: str) -> bool:
     """Return whether a text says anything besides its placeholders."""
     return bool(re.search(r"[a-zA-Z]{2}", PLACEHOLDER.sub("", text)))
+
+
+def tidied(text: str) -> str:
+    """Return a whole message without the traces of how the code puts it together.
+
+    A placeholder that touches a word or another placeholder is an optional clause, which brings its own
+    punctuation. It is left out. A field for ``str.format`` becomes a placeholder.
+    """
+    text = re.sub(r"(?<![$\w]){([a-z_]+)}", r"<\1>", text)
+    text = re.sub(rf"(?<=[a-z>)]){PLACEHOLDER.pattern}|{PLACEHOLDER.pattern}(?=[a-z]{{2}})", "", text)
+    return re.sub(rf"{PLACEHOLDER.pattern} UTC", "<time> UTC", text)
 
 
 @dataclass(frozen=True)
@@ -94,9 +109,12 @@ class Scope:
         label = _label(value)
         texts = self.texts(value)
         texts = [text for text in texts if text] or texts
+        if isinstance(value, ast.Call) and last_name(value.func) in _SHOWN_AS:
+            return texts
         if label in _SENTENCES and any(map(has_words, texts)):
             return list(filter(has_words, texts))
-        if len(texts) > _MAX_INNER_TEXTS:
+        # A caller that passes no sentence does not get as far as this message.
+        if len(texts) > _MAX_INNER_TEXTS or (label in _SENTENCES and texts == [""]):
             return [f"<{label}>"]
         if all(_WORD.fullmatch(text) for text in texts):
             return ["/".join(texts)]
@@ -162,6 +180,8 @@ class Scope:
 
     def _result(self, call: ast.Call) -> list[str]:
         """Return the texts that a function returns, if it writes a sentence."""
+        if shown := _SHOWN_AS.get(last_name(call.func)):
+            return [shown]
         function = source_index().function(self.module, call.func)
         if function is None or self.depth >= _MAX_DEPTH:
             return []
@@ -232,7 +252,7 @@ def _label(node: ast.AST) -> str:
     """Return the word for a placeholder: the name of the value that the expression is about."""
     match node:
         case ast.Name(id=name) | ast.Attribute(attr=name):
-            return "name" if name == "self" else name.strip("_").lower()
+            return "name" if name == "self" else _LABELS.get(name, name.strip("_").lower())
         case (
             ast.Subscript(slice=ast.Constant(value=str() as key))
             | ast.Call(func=ast.Attribute(attr="get"), args=[ast.Constant(value=str() as key), *_])
@@ -240,6 +260,8 @@ def _label(node: ast.AST) -> str:
             return re.sub(r"\W", "_", key).lower()
         case ast.Call(func=ast.Attribute(value=subject, attr=method)) if method in _EDITS:
             return _label(subject)
+        case ast.Call(func=ast.Name(id="map"), args=[_, inner]):
+            return _label(inner)
         case ast.Call(args=[inner, *_]) | ast.Call(func=inner):
             return _label(inner)
         case ast.Subscript(value=inner) | ast.BinOp(left=inner) | ast.IfExp(body=inner):

@@ -71,10 +71,11 @@ def snapshot_by_id(listed: Sequence[SnapshotEntry], reference: str) -> SnapshotE
         )
     matching = [entry for entry in listed if entry.snapshot.id.startswith(reference)]
     if len(matching) != 1:
-        count = f"{len(matching)} snapshots" if matching else "no snapshot"
-        verb = "have" if matching else "has"
+        subject = (
+            f"{len(matching)} snapshots of hasteward have" if matching else "no snapshot of hasteward has"
+        )
         raise InvalidInput(
-            f"{count} of hasteward {verb} an id that begins with {reference}",
+            f"{subject} an id that begins with {reference}",
             hint=Suggestion("get backups"),
             code="snapshot.unknown",
         )

@@ -143,9 +143,9 @@ class KeyRemoveRequest:
         keys, password = _open_key_ring(run, self.repository)
         matches = [key for key in keys.list(password) if key.id.startswith(self.key.lower())]
         if len(matches) != 1 or not self.key:
-            how_many = "several keys" if matches else "no key"
+            how_many = "are several keys" if matches else "is no key"
             raise InvalidInput(
-                f"there {'are' if matches else 'is'} {how_many} whose id begins with {self.key!r}",
+                f"there {how_many} whose id begins with {self.key!r}",
                 hint=Suggestion("key list"),
                 code="key.unknown",
             )
