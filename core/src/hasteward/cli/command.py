@@ -158,7 +158,7 @@ class Command:
     ignores: frozenset[str] = frozenset()
     #: its form without a certain flag, as ``diff`` without ``--rows``; each form sets its own `observed`
     plain: PlainForm | None = None
-    #: the hint for an unknown option, if people often mistake this command for another
+    #: the hint for a usage error, if people often mistake this command for another
     usage_hint: str = ""
     #: ``--cluster`` only filters its result, so no other setting is inferred from the cluster
     cluster_is_filter: bool = False

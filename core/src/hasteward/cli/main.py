@@ -130,7 +130,7 @@ def _bad_usage(error: Exception, plugins: Callable[[], Plugins]) -> HastewardErr
     causes = _broken_plugins_note(plugins()) if option else ""
     hint = Suggestion("engines") if causes else f"{path} --help"
     command = getattr(context, "command", None)
-    if option and isinstance(command, VerbCommand) and command.verb.usage_hint:
+    if isinstance(command, VerbCommand) and command.verb.usage_hint:
         hint = command.verb.usage_hint
     return BadUsage(message.rstrip(".") + causes, hint=hint)
 

@@ -18,7 +18,7 @@ def commands() -> tuple[CommandSpec, ...]:
     return (
         CommandSpec(
             "recover",
-            "Undelete the files of a repository in a versioned S3 bucket.",
+            "Undelete a repository's files in a versioned S3 bucket. For a database, see `restore`.",
             f"{__name__}.command:COMMAND",
             observed=True,
             section="Repositories",

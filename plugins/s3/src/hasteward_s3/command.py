@@ -24,6 +24,11 @@ TO = per_run(
     " offset).",
     metavar="TIME",
 )
+_MAY_MEAN_RESTORE = Hint(
+    "`recover` only undeletes a repository's files in S3\n"
+    "to get a database or files back, use `restore`, or `restore --at TIME` for a point in time\n",
+    Suggestion("restore", help=True),
+)
 
 
 def _text(data: RecoverData, paint: Paint) -> Iterable[str]:
@@ -56,7 +61,11 @@ def _parse_time(text: str) -> datetime:
 def _work(inputs: Inputs) -> Work:
     from hasteward_s3.request import RecoverRequest
 
-    when = _parse_time(inputs.settings.required("to"))
+    try:
+        when = _parse_time(inputs.settings.required("to"))
+    except InvalidInput as error:
+        error.hint = Hint.of_lines([error.hint, _MAY_MEAN_RESTORE])
+        raise
     return Work(RecoverRequest(inputs.repository(), when), _text)
 
 
@@ -78,10 +87,6 @@ COMMAND = Command(
         "hasteward recover --backups-path offsite --to 2026-12-20T03:00 --dry-run",
         "hasteward recover --backups-path offsite --to 2026-12-20T03:00+01:00",
     ),
-    usage_hint=Hint(
-        "`recover` only undeletes a repository's files in S3\n"
-        "for point-in-time recovery of a database, use `restore --at TIME`\n",
-        Suggestion("restore", help=True),
-    ),
+    usage_hint=_MAY_MEAN_RESTORE,
     essential=("backups_path", "credentials_file", "to", "dry_run"),
 )

@@ -62,6 +62,7 @@ def test_a_command_that_changes_something_suggests_the_correct_line(cli: Any) ->
         (("undo", "--repo", "/x"), "takes no repository"),
         (("recover", "--at", "14:05"), "restore --at TIME"),
         (("recover", "-c", "box", "--at", "14:05"), "restore --at TIME"),
+        (("recover", "shop"), "restore --at TIME"),
         (("status",), "Did you mean 'get status'?"),
         (("get", "snapshots"), "Did you mean 'get backups'?"),
         (("triage", "one", "two"), "'one two'"),
@@ -73,6 +74,12 @@ def test_command_names_of_other_tools_get_a_suggestion(argv: tuple[str, ...], wo
 
     assert done.code == 2
     assert words in done.err
+
+
+def test_recover_without_its_time_points_to_restore(cli: Any) -> None:
+    done = cli("recover", "--backups-path", "/nowhere/store")
+
+    assert (done.code, done.err.splitlines()[-1]) == (3, "  next: hasteward restore --help")
 
 
 def test_an_unknown_engine_is_reported_before_missing_settings(cli: Any) -> None:

@@ -204,7 +204,9 @@ def test_root_help_begins_with_how_to_start_and_ends_with_other_plugins(cli: Any
     asked = [parser.parse(step.split(), CATALOG.plugins) for step in steps]
     assert [step.command for step in asked] == ["config init", "timer install", "get status"]
     listed = listed_commands(done.out)
-    assert (listed[0], sorted(listed)) == ("config init", sorted({*CATALOG.specs(), "extra"} - {"worker"}))
+    everything = [*({*CATALOG.specs(), "extra"} - {"worker"}), "restore"]
+    assert (listed[0], sorted(listed)) == ("config init", sorted(everything))
+    assert listed_commands(done.out.partition("When something is wrong:")[2])[:2] == ["restore", "diff"]
     assert re.search(r"Other commands:\n  extra +Something more.\n\n", done.out)
 
 

@@ -18,13 +18,16 @@ if TYPE_CHECKING:
 
 #: like ``--help``, but it explains every option, and also shows what is internal
 ALL = "--help-all"
+_TROUBLE = "When something is wrong"
+#: Whoever has lost data reads that section first, so it begins with these, wherever else they are listed.
+_FIRST_AID = ("restore", "diff", "get changes", "undo")
 #: the headings of ``hasteward --help``, in order; those that plugins bring follow them
 SECTIONS = (
     "Get started",
     "Backup and restore",
+    _TROUBLE,
     "Look around",
     "Schedules and notifications",
-    "When something is wrong",
     "Repositories",
     "This installation",
 )
@@ -52,13 +55,20 @@ def first_steps(formatter: Any, names: Collection[str]) -> None:
 def commands(formatter: Any, specs: Sequence[CommandSpec], clashes: Iterable[Broken]) -> None:
     """Write the list of commands by section, and a warning for each plugin whose command clashes."""
     sections: dict[str, list[CommandSpec]] = {title: [] for title in SECTIONS}
+    sections[_TROUBLE] = [spec for name in _FIRST_AID for spec in specs if spec.name == name]
     for spec in specs:
-        sections.setdefault(spec.section, []).append(spec)
+        if spec not in sections.setdefault(spec.section, []):
+            sections[spec.section].append(spec)
     width = max((len(spec.name) for spec in specs), default=0)
     for title, section in sections.items():
         if section:
             with formatter.section(title):
                 formatter.write_dl([(spec.name.ljust(width), spec.help) for spec in section])
+    formatter.write_paragraph()
+    formatter.write_text(
+        "A cluster is whatever is backed up under one name: a database server, directories, or a replicated"
+        " cluster with several members. -c NAME selects it."
+    )
     formatter.write_paragraph()
     formatter.write_text(
         f"`hasteward COMMAND --help` shows a command's main options, with examples; {ALL} shows everything."

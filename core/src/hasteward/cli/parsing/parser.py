@@ -316,9 +316,11 @@ class VerbCommand(TyperCommand):
         if self.verb.bare_cluster and unnamed and len(ctx.args) == 1:
             return str(ctx.args[0])
         takes_id = SHARED["snapshot"] in self.verb.settings and "snapshot" not in given
-        raise unexpected_words(
+        error = unexpected_words(
             self.command, ctx.args, ctx.obj, about_cluster=about_cluster and unnamed, takes_id=takes_id
         )
+        error.hint = self.verb.usage_hint or error.hint
+        raise error
 
     def _options_of_engines(self) -> list[Setting]:
         by_engine = engine_settings(self._catalog.plugins().options)

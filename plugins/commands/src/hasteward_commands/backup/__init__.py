@@ -11,7 +11,7 @@ def commands() -> tuple[CommandSpec, ...]:
     return (
         CommandSpec(
             "backup",
-            "Back up a cluster to a restic repository.",
+            "Back up databases or files to a restic repository.",
             f"{__name__}.command:COMMAND",
             observed=True,
             section="Backup and restore",

@@ -11,7 +11,7 @@ def commands() -> tuple[CommandSpec, ...]:
     return (
         CommandSpec(
             "capture",
-            "Save the data of every member, and change nothing.",
+            "Save the data of every member of a replicated cluster, and change nothing.",
             f"{__name__}.command:COMMAND",
             observed=True,
             section="When something is wrong",

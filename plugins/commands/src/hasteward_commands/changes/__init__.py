@@ -13,7 +13,7 @@ def commands() -> tuple[CommandSpec, ...]:
             "get changes",
             "List recent drops, truncations and mass changes.",
             f"{__name__}.command:COMMAND",
-            section="Look around",
+            section="When something is wrong",
             suggest_for=("changes",),
         ),
     )

@@ -11,8 +11,8 @@ def commands() -> tuple[CommandSpec, ...]:
     return (
         CommandSpec(
             "diff",
-            "Compare two backups, or find and recover lost rows (--rows).",
+            "Find and recover lost rows (--rows), or compare two backups.",
             f"{__name__}.command:COMMAND",
-            section="Look around",
+            section="When something is wrong",
         ),
     )

@@ -11,7 +11,7 @@ def commands() -> tuple[CommandSpec, ...]:
     return (
         CommandSpec(
             "discard",
-            "Delete pre-restore copies to free their space.",
+            "Delete the old data that restores have kept, to free its space.",
             f"{__name__}.command:DISCARD",
             observed=True,
             deletes=True,
@@ -20,7 +20,7 @@ def commands() -> tuple[CommandSpec, ...]:
         ),
         CommandSpec(
             "get kept",
-            "List the pre-restore copies that `undo` can bring back.",
+            "List the old data that restores have kept for `undo`.",
             f"{__name__}.command:GET",
             section="Look around",
             suggest_for=("kept",),

@@ -11,7 +11,7 @@ def commands() -> tuple[CommandSpec, ...]:
     return (
         CommandSpec(
             "repair",
-            "Repair unhealthy members with the least destructive method.",
+            "Repair the unhealthy members of a replicated cluster, with the least destructive method.",
             f"{__name__}.command:COMMAND",
             observed=True,
             section="When something is wrong",

@@ -11,7 +11,7 @@ def commands() -> tuple[CommandSpec, ...]:
     return (
         CommandSpec(
             "triage",
-            "Report the health of a cluster, with the evidence.",
+            "Report the health of a replicated cluster, with the evidence.",
             f"{__name__}.command:COMMAND",
             observed=True,
             section="When something is wrong",

@@ -11,7 +11,7 @@ def commands() -> tuple[CommandSpec, ...]:
     return (
         CommandSpec(
             "undo",
-            "Undo an unfinished repair, or the last restore.",
+            "Undo the last restore, or an unfinished repair.",
             f"{__name__}.command:COMMAND",
             observed=True,
             section="When something is wrong",

@@ -43,7 +43,7 @@ class Address:
         if not is_s3(location):
             raise InvalidInput(
                 f"{location.partition(':')[0]} keeps no versions of its files: only a repository in S3 does",
-                hint="use a copy of the repository instead",
+                hint="if the repository is lost, use a copy of it\nto get a database back, use `restore`",
                 code="repository.no_versions",
             )
         scheme = "https"
