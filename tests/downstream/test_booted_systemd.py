@@ -67,7 +67,7 @@ KILL = """
 systemctl kill --signal KILL --kill-whom main hasteward
 timeout 120 sh -c 'until systemctl is-failed hasteward; do sleep 0.2; done'
 """
-DEAD, KILLED, WELL = "no backups are made", "run was killed", "timer is well again"
+DEAD, KILLED, WELL = "no backups are made", "run was killed", "timer is OK again"
 
 
 class Debian:

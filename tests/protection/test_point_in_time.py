@@ -40,7 +40,7 @@ def test_a_binary_log_counts_only_for_those_who_ask(host: Host) -> None:
     wiki.sql("RESET MASTER")
     assert "the newest backup" in status(host)[2]
     host.succeeds("run")
-    assert host.subjects == [LOST, "site: recovery well again"]
+    assert host.subjects == [LOST, "site: recovery OK again"]
 
     wiki.server.stop()
     assert status(host)[:2] == (5, ["recovery.unread"])

@@ -201,7 +201,7 @@ def test_a_failing_archiver_is_mailed_at_the_next_start_of_the_timer(
     set_command(server, f"{' '.join(server.pgbackrest)} archive-push %p")
     server.psql("DROP TABLE t")
     server.archive()
-    assert start_timer(0) == [LOST, "site: recovery well again"]
+    assert start_timer(0) == [LOST, "site: recovery OK again"]
 
 
 def test_an_archive_that_cannot_be_read_is_a_problem_before_the_archiver_has_work(

@@ -180,7 +180,7 @@ def test_no_time_is_predicted_from_the_first_bytes_or_the_first_seconds() -> Non
     assert format_progress(Progress("restore", 180, share=0.0001), 10.0) == "180 B, 0 % of the work"
     assert format_progress(Progress("dump", 100, 200), 1.0) == "100 B of about 200 B, 50 %, 100 B/s"
     assert format_progress(Progress("dump", 100, 200), 0.00001) == "100 B of about 200 B, 50 %"
-    assert format_progress(Progress("job", 0), 12.0) == "no data yet, 12.0 s"
+    assert format_progress(Progress("job", 0), 12.0) == "waiting for the first data, 12.0 s"
 
 
 def test_verbose_shows_the_run_the_settings_and_the_time(cli: Any, there: tuple[str, ...]) -> None:
@@ -310,6 +310,19 @@ def test_a_pipe_gets_a_line_after_30_silent_seconds_then_one_a_minute(
         "a message",
         "dump: 900 B read, 5 B/s, 2 min 50 s, unchanged for 2 min 50 s",
     ]
+
+
+def test_a_wait_for_the_first_data_has_one_clock(capsys: pytest.CaptureFixture[str]) -> None:
+    clock, console = VirtualClock(), Console(OutputMode.HUMAN)
+    meter = LineMeter(console.note, clock.monotonic)
+    heartbeat = Heartbeat(console, meter, "backup", clock.monotonic)
+    meter.update(Progress("dump", 0))
+    heartbeat.follow(Progress("dump", 0))
+    clock.sleep(30)
+
+    heartbeat.beat()
+
+    assert capsys.readouterr().err == "dump: waiting for the first data, 30.0 s\n"
 
 
 @pytest.mark.parametrize(("typed", "answer"), [(b"yes\n", "True"), (b"y\n", "gate.yes"), (b"\n", "gate.yes")])

@@ -22,7 +22,7 @@ def plan(data: PlanData, paint: Paint) -> list[str]:
         lines.append(f"  {number}. {step.text}{mark}")
     lines += [f"  {paint.warn(data.verb + ':')} {text}" for text in data.gives_up]
     lines += lacks(data.lacks, f"  {paint.warn('lacks:')} ")
-    lines += [f"  note: {text}" for text in data.notes]
+    lines += [Hint("  note: ", text) for text in data.notes]
     return lines
 
 

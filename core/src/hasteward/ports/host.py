@@ -9,7 +9,7 @@ from typing import Protocol
 
 from hasteward.domain.errors import DependencyError
 from hasteward.domain.hosts.command_secrets import masked_words
-from hasteward.domain.hosts.prefix import keeps_pipes
+from hasteward.domain.hosts.prefix import keeps_pipes, only_switches_account
 from hasteward.ports.kubernetes import ExecStream, PodRef
 
 
@@ -40,7 +40,10 @@ class HostRef:
         return self.scratch or keeps_pipes(self.prefix)
 
     def __str__(self) -> str:
-        return self.name or " ".join(self.shown_prefix) or "this host"
+        name = self.name or " ".join(self.shown_prefix) or "this host"
+        if only_switches_account(name):
+            return f"this host (as {name.partition(' -u ')[2].split()[0]})"
+        return name
 
 
 #: Where a program runs: a container in a pod, or the host of ``context.via``.

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import StrEnum
 
-from hasteward import Place
+from hasteward import HostRef, Place
 
 _LOOPBACK = ("localhost", "127.0.0.1", "::1")
 
@@ -57,4 +57,6 @@ class Address:
 
     def seen_from(self, place: Place) -> str:
         """Return the server's name for messages, with the `place` where the client programs run."""
+        if self.socket and isinstance(place, HostRef) and place.is_local:
+            return self.text
         return f"{self.text} (from {place})" if self else str(place)

@@ -76,7 +76,7 @@ def raise_notes(counters: Iterable[str]) -> list[str]:
     names = sorted(set(counters))
     if not names:
         return []
-    return [f"may be raised past the numbers that rows hold: {', '.join(names)}"]
+    return [f"these counters are raised if they would give out a number that is in use: {', '.join(names)}"]
 
 
 def set_back_notes(counters: Iterable[str]) -> list[str]:

@@ -19,7 +19,8 @@ def revival_note(noun: str, expected: AccessVerdict | None) -> str:
     )
     if expected is not None:
         names = [f"{name} (no login)" if name in expected.confined else name for name in expected.created]
-        note += f"; by the last backup: {', '.join(names) or 'none'}"
         if names:
-            note += ", unless the logs drop them before the moment"
+            note += f"; expect {', '.join(names)}, unless dropped between the last backup and that moment"
+        else:
+            note += "; the last backup has none that would"
     return note

@@ -28,4 +28,4 @@ def gap_advice(gap: BackupGap, flags: str) -> Iterator[str]:
     yield from indented_hint(Hint(f"{closing}: ", Suggestion("backup", flags)))
     if gap.code == REJECTED:
         return  # An acceptance would not make the dump valid.
-    yield from indented_hint(Hint("if this is meant to be: ", Suggestion("accept", flags, gap=gap.id)))
+    yield from indented_hint(Hint("if this is intended: ", Suggestion("accept", flags, gap=gap.id)))

@@ -244,10 +244,10 @@ class NotificationState:
             # repeating known alarms would turn a mere notice into an alarm
             still_open = []
 
-        # A topic is not announced as well again while it has another alarm.
+        # A topic is not announced as OK again while it has another alarm.
         failing = {part.topic or part.title for part in alarms}
         good_news = _topic_titles(accepted, failing, "gap accepted") or _topic_titles(
-            resolved, failing, "well again"
+            resolved, failing, "OK again"
         )
         detailed = new or reminders
         if not detailed and not good_news:
@@ -263,7 +263,7 @@ class NotificationState:
         blocks = [
             *_detail_blocks(detailed),
             *_list_block("Accepted", accepted),
-            *_list_block("Over", resolved),
+            *_list_block("Resolved", resolved),
             *_list_block("Still open", [part for part in still_open if part not in detailed]),
             *_detail_blocks(notices),
             closing,
@@ -367,7 +367,7 @@ def _successful(parts: Iterable[RunPart]) -> list[RunPart]:
 def _topic_titles(parts: Sequence[RunPart], excluded: Collection[str], state: str) -> list[str]:
     """Return a title for each distinct topic of `parts` that is not `excluded`.
 
-    The topic "shop: backup" and the `state` "well again" give "shop: backup well again".
+    The topic "shop: backup" and the `state` "OK again" give "shop: backup OK again".
     """
     topics = dict.fromkeys(part.topic or part.title for part in parts)
     return [f"{topic} {state}" for topic in topics if topic not in excluded]

@@ -53,7 +53,7 @@ class Messages(ObserverHooks):
             if accepted:
                 self.tell(accepted, (), run.started)
             return
-        if outcome.status == ExitCode.INTERRUPTED:  # such a run is neither "done" nor "well again"
+        if outcome.status == ExitCode.INTERRUPTED:  # such a run is neither "done" nor "OK again"
             whole_run = tuple(part for part in whole_run if part.error)
         # A run of jobs reports the result of each job instead of its own.
         job_parts = tuple(part for part in inner_parts if not part.is_from_status)

@@ -116,7 +116,11 @@ def listed_options(
 
 
 def check_window(
-    run: Execution, request: ClusterRequest, repository: RepositoryRequest | None = None
+    run: Execution,
+    request: ClusterRequest,
+    repository: RepositoryRequest | None = None,
+    *,
+    has_log_job: bool = False,
 ) -> Check | None:
     """Return a check that states the window of point-in-time recovery, or why there is no window.
 
@@ -131,6 +135,8 @@ def check_window(
         window = engine.hooks.recovery_window(context=context, cluster=request.cluster, options=options)
     except Refused as refusal:
         is_off = refusal.code == "recovery.off"
+        if is_off and has_log_job:  # the refusal's hint would advise adding that job
+            return Check("recovery", "point-in-time recovery begins when the first logs are saved")
         state = "is off" if is_off else "needs attention"
         status = CheckStatus.OK if is_off else CheckStatus.WARNING
         if refusal.code in _ARCHIVE_FAULTS:

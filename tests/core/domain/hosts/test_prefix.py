@@ -6,6 +6,7 @@ import shlex
 
 import pytest
 
+from hasteward import HostRef
 from hasteward.domain.hosts.prefix import (
     command_line,
     has_sudo_shell,
@@ -181,3 +182,19 @@ def test_a_shell_of_sudo_is_told_from_the_options_of_other_programs(prefix: str,
 )
 def test_only_a_path_of_this_machine_is_taken_from_a_prefix(prefix: str, path: str) -> None:
     assert local_path_variable(shlex.split(prefix)) == path
+
+
+@pytest.mark.parametrize(
+    ("prefix", "shown"),
+    [
+        ("runuser -u postgres --", "this host (as postgres)"),
+        ("sudo -n -u my.sql", "this host (as my.sql)"),
+        ("ssh db1 sudo -u postgres", "db1"),
+    ],
+)
+def test_messages_name_a_prefix_that_only_switches_the_account_by_that_account(
+    prefix: str, shown: str
+) -> None:
+    words = tuple(prefix.split())
+
+    assert str(HostRef(words, place_name(words))) == shown

@@ -41,7 +41,7 @@ def test_a_plain_restore_replays_nothing_and_notes_the_newer_logs() -> None:
     (note,) = point.passed_over
     assert (point.chains, note.routine, note.time) == ((), True, at(1.5))
     assert note.line("restore") == (
-        "the saved logs have newer data; for the saved logs up to 2026-01-01 12:00:00 UTC:"
+        "the saved logs have newer data; for the commits up to 2026-01-01 12:00:00 UTC:"
         " restore --at latest --snapshot 0100aaaa"
     )
 

@@ -302,7 +302,7 @@ def test_a_dump_far_smaller_than_its_predecessors_is_kept_and_flagged(world: Any
     assert (result.shrunk_from, result.size) == (usual, 1619)
     assert find_snapshot(world.repository, "latest", ANY).snapshot.id == result.snapshot
     said = [event for event in world.reporter.events if getattr(event, "code", "") == "backup.shrunk"]
-    assert f"the backup has 1.6 KiB, but {size(usual)} are usual" in said[0].text
+    assert f"the backup has 1.6 KiB, but usually has {size(usual)}" in said[0].text
 
 
 def test_the_usual_size_comes_from_the_same_path_and_its_absence_is_reported(

@@ -31,7 +31,7 @@ def test_an_emptied_database_is_named_until_it_is_back(site: Site) -> None:
     (gap,) = first.gaps
     assert site.night().gaps == (gap,)
     assert (gap.text, gap.last_without) == (
-        "database logs has shrunk to 100 B; 19.5 KiB are usual",
+        "database logs has shrunk to 100 B, from the usual 19.5 KiB",
         good.snapshot,
     )
     assert first.shrunk_from is None
@@ -112,7 +112,7 @@ def test_a_path_that_shrinks_names_what_it_has_lost(site: Site) -> None:
     site.nights(2)
     del files["/home/ada"]
     (gap,) = site.night().gaps
-    assert gap.text == "/home has shrunk to 1.0 KiB; 21.0 KiB are usual; /home/ada has gone"
+    assert gap.text == "/home has shrunk to 1.0 KiB, from the usual 21.0 KiB; /home/ada has gone"
     assert gap.hint.endswith("--may-shrink /home/ada")
     assert shrunk(site, may_shrink=("/home/ada/",)) == []
 

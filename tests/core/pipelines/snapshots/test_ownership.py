@@ -149,7 +149,14 @@ def test_a_recreated_server_restores_and_reports_whose_snapshot_it_used(shared: 
     shared.data = False
 
     assert shared.restore("2") == PROD
-    assert shared.warned == ["snapshot.other_cluster"]
+    assert [
+        (event.code, event.text) for event in shared.world.reporter.events if isinstance(event, Warned)
+    ] == [
+        (
+            "snapshot.other_cluster",
+            "this server is new and empty; the backup is from the one that was db/box before",
+        )
+    ]
 
 
 def test_a_second_restore_into_a_new_server_is_not_refused(shared: Shared, tmp_path: Path) -> None:

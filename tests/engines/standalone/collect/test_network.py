@@ -320,7 +320,7 @@ def test_mariadb_is_saved_restored_and_undone_over_tls(
         steward.options = {"db_type": "mariadb"}
         monkeypatch.setenv("MYSQL_UNIX_PORT", str(server.socket))
         monkeypatch.setenv("MYSQL_PWD", PASSWORD)
-        assert steward.backup().member == f"{server.socket} (from this host)"
+        assert steward.backup().member == str(server.socket)
     finally:
         server.stop()
 

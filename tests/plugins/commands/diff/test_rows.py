@@ -91,7 +91,7 @@ def test_it_counts_rows_and_prints_the_command_that_writes_them(cli: Cli) -> Non
         "users        1        -    2          0",
         "1 other table is equal.",
         "",
-        "With -o, hasteward writes a script that inserts 1 row, updates 0 rows and deletes nothing.",
+        "With -o, hasteward writes a script that inserts 1 row, and updates and deletes nothing.",
     ]
     assert counted.err == "compare: database box\n"
     assert (file.read_text(), file.stat().st_mode & 0o777) == ("users bob\n", 0o600)
@@ -356,7 +356,7 @@ def test_a_backup_of_a_namesake_is_compared_only_by_its_id(cli: Cli) -> None:
     named = follow(cli, refused.err)
 
     assert (refused.code, named.code) == (ExitCode.REFUSED, ExitCode.OK)
-    assert "is of another toy/db/box" in named.err
+    assert "is of another server named toy/db/box" in named.err
     assert codes(diff(cli, theirs, back_up(cli)), "warnings") == ["snapshot.other_cluster"]
 
 

@@ -31,7 +31,7 @@ pytestmark = pytest.mark.skipif(not shutil.which("curl"), reason="needs curl")
 
 HOST = f"hasteward on {platform.node()}"
 DEAD, WAS_KILLED, WELL = (
-    f"{what} - {HOST}" for what in ("no backups are made", "run was killed", "timer is well again")
+    f"{what} - {HOST}" for what in ("no backups are made", "run was killed", "timer is OK again")
 )
 JOBS = 'engine = "toy"\nnamespace = "db"\nbackups_path = "/nowhere/store"\n[clusters.box]\n[jobs.backup]\n'
 NOON = datetime(2026, 1, 5, 12, tzinfo=UTC)
@@ -159,7 +159,7 @@ def test_a_file_that_has_lost_only_its_jobs_is_well_again_before_a_job_is_due(
     for _ in range(2):
         timer.tick(mailbox.url)
 
-    assert subjects(mailbox) == [f"run failed - {HOST}", f"run well again - {HOST}"]
+    assert subjects(mailbox) == [f"run failed - {HOST}", f"run OK again - {HOST}"]
 
 
 def test_serve_tells_of_an_emptied_file_once_and_of_its_return(timer: Timer, mailbox: Mailbox) -> None:
@@ -184,7 +184,7 @@ def test_serve_tells_of_an_emptied_file_once_and_of_its_return(timer: Timer, mai
     timer.clock = EditingClock(NOON)
     timer.cli("serve", "--local", "--config", str(timer.file))
 
-    assert subjects(mailbox) == [f"run failed, and 1 more - {HOST}", f"run well again, and 1 more - {HOST}"]
+    assert subjects(mailbox) == [f"run failed, and 1 more - {HOST}", f"run OK again, and 1 more - {HOST}"]
     assert [reason["code"] for reason in statuses[0]["data"]["reasons"]] == ["config.no_jobs"]
 
 

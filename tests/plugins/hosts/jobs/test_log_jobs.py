@@ -114,7 +114,7 @@ def test_a_break_is_told_once_and_so_is_its_end(host: LoggingHost) -> None:
 
     host("run", "backup")
     assert host.tick(*LOG_TIMER).code == 0
-    assert (host.subjects[1:], host.reasons()) == (["box: logs well again"], [])
+    assert (host.subjects[1:], host.reasons()) == (["box: logs OK again"], [])
 
 
 def test_the_job_makes_the_backup_that_a_break_needs(host: LoggingHost) -> None:

@@ -74,12 +74,12 @@ def test_a_backup_is_well_again_only_when_its_last_gap_has_closed(command: tuple
     assert host.told(*command) == "box: backup has a gap"
     host.breaks("box")
     assert host.told(*command) == "box: backup failed"
-    assert ("Over:" in host.body, "Last good backup: 2026" in host.body) == (False, True)
+    assert ("Resolved:" in host.body, "Last good backup: 2026" in host.body) == (False, True)
     host.emits(live("b"))
     assert host.told(*command) == "box: backup has a gap (still)"
     assert host.told(*command, days=7) == "box: backup has a gap (still)"
     host.emits()
-    assert [host.told(*command), host.told(*command, days=8)] == ["box: backup well again", ""]
+    assert [host.told(*command), host.told(*command, days=8)] == ["box: backup OK again", ""]
 
 
 def test_a_backup_to_another_repository_heals_nothing(host: Watched) -> None:
@@ -247,7 +247,7 @@ def test_backups_that_vanish_are_told_within_an_hour_and_then_each_week(host: Wa
 
     assert told == ["", "box: no backup yet", "", "", "box: no backup yet (still)", ""]
     assert f"next: hasteward run backup --config {host.file}" in host.body
-    assert host.told("run", "backup") == "box: backup well again"
+    assert host.told("run", "backup") == "box: backup OK again"
 
 
 def test_late_backups_are_told_when_no_job_is_left(host: Watched) -> None:
@@ -272,7 +272,7 @@ def test_an_unread_repository_ends_no_alarm(host: Watched) -> None:
     host.cli.repository.exists = False
 
     assert host.told(*TICK, days=1) == "/nowhere/store: repository cannot be read"
-    assert "Over:" not in host.body
+    assert "Resolved:" not in host.body
 
 
 @pytest.mark.parametrize("text", [f'pre_hook = "true"\n{BOX}', f'{BOX}pre_hook = "true"\n'])
@@ -295,7 +295,7 @@ def test_what_the_status_has_told_is_no_news_when_a_job_finds_it(host: Watched) 
     assert host.told(*TICK, days=0) == "box: backup failed, and 1 more"
     assert [host.told("run"), host.told(*TICK, days=1)] == ["", ""]
     host.emits()
-    assert host.told("run") == "box: backup well again"
+    assert host.told("run") == "box: backup OK again"
 
 
 def test_a_job_that_is_due_has_a_day_before_it_is_missed(host: Watched) -> None:
@@ -345,7 +345,7 @@ def test_the_alarm_of_a_backup_by_hand_ends_when_a_job_saves_its_data(
     assert host.told("backup", "-c", "box", *part) == "box: backup failed"
     host.emits()
 
-    assert host.told("run") == "box: backup well again"
+    assert host.told("run") == "box: backup OK again"
 
 
 def test_a_mistake_at_a_terminal_is_no_alarm_and_ends_none(
@@ -359,7 +359,7 @@ def test_a_mistake_at_a_terminal_is_no_alarm_and_ends_none(
 
     assert [host.told(*backup), host.told("restore", "-c", "box", "--at", "yesterday")] == ["", ""]
     host.emits()
-    assert host.told(*backup) == "box: backup well again"
+    assert host.told(*backup) == "box: backup OK again"
     host.breaks("box", error=InvalidInput("there is no such database"))
     assert host.told(*backup) == "box: backup failed", "it has worked before, so it is not mistyped"
 

@@ -299,7 +299,7 @@ def test_one_mail_tells_of_a_failure_none_repeats_it_and_one_says_that_it_is_ove
 
     assert [subject for subject, _ in mailbox.received] == [
         f"crate: backup failed - {HOST}",
-        f"crate: backup well again - {HOST}",
+        f"crate: backup OK again - {HOST}",
     ]
     assert mailbox.received[0][1].splitlines() == [
         "crate: backup failed",

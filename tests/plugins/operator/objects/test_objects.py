@@ -227,7 +227,7 @@ def test_a_job_lists_the_snapshots_only_if_its_backup_may_have_shrunk(site: Site
     assert "snapshots" not in calls
 
     site.servers.live = b"-- the end\n"
-    assert f"{size} B are usual" in json.dumps(site.done(BACKUPS, "emptied"))
+    assert f"from the usual {size} B" in json.dumps(site.done(BACKUPS, "emptied"))
 
 
 def test_a_collapse_stays_open_until_its_acceptance_reaches_the_repository(site: Site) -> None:

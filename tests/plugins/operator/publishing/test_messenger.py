@@ -39,7 +39,7 @@ def test_one_message_tells_of_all_that_fail_together_and_one_that_they_are_well(
 
     assert [subject for subject, _ in mailbox.received] == [
         "db/box: backup failed, and 1 more - hasteward operator",
-        "db/box: backup well again, and 1 more - hasteward operator",
+        "db/box: backup OK again, and 1 more - hasteward operator",
     ]
     assert mailbox.received[0][1].splitlines()[:3] == [
         "db/box: backup failed",
@@ -125,7 +125,7 @@ def test_a_refusal_that_ends_is_no_good_news_while_the_cluster_is_unhealthy(
 
     assert [subject.removesuffix(" - hasteward operator") for subject, _ in mailbox.received] == [
         "db/box: split-brain, and 1 more",
-        "db/box: health well again",
+        "db/box: health OK again",
     ]
 
 

@@ -18,7 +18,7 @@ from hasteward.cli.render.console import Console, OutputMode, complete_line
 from hasteward.cli.render.heartbeat import Heartbeat
 from hasteward.cli.render.progress import LineMeter, LiveMeter, Meter
 from hasteward.domain.events import Event, PhaseStarted, Planned, Progress, StepDone, Warned
-from hasteward.domain.suggestion import Hint, commands_in
+from hasteward.domain.suggestion import Hint, commands_in, with_commands
 
 #: seconds between two progress lines of a phase
 _JSONL_SECONDS = 1.0
@@ -183,7 +183,8 @@ class EventPrinter(Recorder):
                 self._console.warning(event.text)
             case Planned() if not self._dry_run and self.plan is not None:
                 # in a dry run the plan is the answer and goes to standard output
-                self._console.note(common_text.plan(self.plan, self._console.paint_notes))
+                lines = common_text.plan(self.plan, self._console.paint_notes)
+                self._console.note(with_commands(line, self._console.suggest) for line in lines)
             case Planned():
                 pass
 

@@ -113,4 +113,5 @@ class Heartbeat:
                 return f"waiting for the repository {self._repository}, {seconds(now - self._asked)}"
             return f"{self._activity.text}, {seconds(waited)}"
         text = format_progress(self._activity, now - self._meter.begun)
-        return f"{text}, unchanged for {seconds(waited)}" if waited >= _UNCHANGED_SECONDS else text
+        has_stalled = self._activity.done > 0 and waited >= _UNCHANGED_SECONDS
+        return f"{text}, unchanged for {seconds(waited)}" if has_stalled else text

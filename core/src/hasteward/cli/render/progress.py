@@ -49,7 +49,7 @@ def format_progress(event: Progress, taken: float) -> str:
     rate = event.done / taken if taken >= 1 else 0.0  # the clock starts after the first bytes
     speed = f", {size(int(rate))}/s" if rate else ""
     if not event.done:
-        return f"no data yet, {seconds(taken)}"
+        return f"waiting for the first data, {seconds(taken)}"
     if event.about is None or event.done > event.about:
         # A dump counts what it has read. The upload is smaller, and may lag behind.
         amount = f"{size(event.done)} read" if event.phase == "dump" else size(event.done)

@@ -61,9 +61,13 @@ class SnapshotOwner:
         match self._compare_identity(taken):
             case IdentityMatch.SAME:
                 return
+            case IdentityMatch.OTHER if self.identity.empty:  # as after the loss of a server
+                code = "snapshot.other_cluster"
+                name = f"{taken.tags.namespace}/{taken.tags.cluster}"
+                text = f"this server is new and empty; the backup is from the one that was {name} before"
             case IdentityMatch.OTHER:
                 code = "snapshot.other_cluster"
-                text = f"{about} is of another {self.cluster}: {self._differences(taken)}"
+                text = f"{about} is of another server named {self.cluster}: {self._differences(taken)}"
             case IdentityMatch.CHANGED:
                 code = "snapshot.changed_cluster"
                 differences = self._differences(taken)

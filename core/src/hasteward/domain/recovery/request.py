@@ -130,7 +130,7 @@ class PassedOver:
         if self.moment and self.databases:
             data = "the same moment"
         elif self.logs_until:
-            data = f"the saved logs up to {format_moment(self.logs_until)}"
+            data = f"the commits up to {format_moment(self.logs_until)}"
         text = Hint(f"{self.reason}; for {data}: ", self.command(restore))
         if self.gap:
             tags = self.backup.tags

@@ -317,7 +317,7 @@ class BackupComparison:
             text = f"database {some_of(self.dropped)} has been dropped since the last backup"
             self.emit(Warned("backup.dropped", f"{text}; the earlier backups have it until they are pruned"))
         if self.shrunk_from:
-            text = f"the backup has {size(self._size)}, but {size(self.shrunk_from)} are usual"
+            text = f"the backup has {size(self._size)}, but usually has {size(self.shrunk_from)}"
             self.emit(Warned("backup.shrunk", text))
         for gap in self.stored:
             if gap.code == SHRUNK and not self._has_collapsed(gap):

@@ -344,7 +344,7 @@ class LossCheck:
         text = f"{label} has lost data"
         current = self._alerts.current_size(subject)
         if has_shrunk(current, gap.usual):
-            text = f"{label} has shrunk to {size(current)}; {size(gap.usual)} are usual"
+            text = f"{label} has shrunk to {size(current)}, from the usual {size(gap.usual)}"
         if inside:
             text += f"; {describe_losses(inside, more)}"
         hint = shrink_hint(subject.container, named, more)

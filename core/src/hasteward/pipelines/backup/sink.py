@@ -41,6 +41,9 @@ _MAX_DATABASES_TAG = 2000
 
 def _new_manifest(context: EngineContext, tags: SnapshotTags, path: str, proof: DumpProof) -> Manifest:
     """Build a backup's manifest from its snapshot's tags and from the engine's proof of what it dumped."""
+    via = context.via
+    # Messages only name the account, but a restore by snapshot id needs the prefix that switches to it.
+    member = via.name if via and via.name and proof.member == str(via) else proof.member
     return Manifest(
         run=tags.run,
         job=tags.job,
@@ -52,7 +55,7 @@ def _new_manifest(context: EngineContext, tags: SnapshotTags, path: str, proof: 
         format=tags.format,
         size=sum(section.length for section in proof.sections),
         sections=proof.sections,
-        member=proof.member,
+        member=member,
         server_version=proof.server_version,
         started=context.run.started.isoformat(timespec="seconds"),
         finished=context.clock.now().isoformat(timespec="seconds"),

@@ -87,7 +87,7 @@ def compared_table(dialect: Dialect, repair: TableRepair, *, is_branch: bool) ->
 
 def dropped_table(name: str, rows: int) -> ComparedTable:
     """Return the result for a table that only the snapshot has."""
-    text = "no table has this name now, so no rows are put back; `restore --table` restores a dropped table"
+    text = "the table was dropped or renamed, so the script has none of its rows; use `restore --table`"
     return ComparedTable(name, RowCounts(missing=rows), (TableNote("rows.dropped_table", text),))
 
 

@@ -24,7 +24,7 @@ def directory_checks(context: EngineContext, where: Place, wanted: StandaloneSet
         # An empty directory can be saved as long as another directory has files.
         is_tolerable = obstacle == "empty" and not all_empty
         if not obstacle or (is_tolerable and folder in wanted.may_be_empty):
-            yield Check("database", f"directory {folder} in {where} can be read")
+            yield Check("database", f"directory {folder} can be read from {where}")
         else:
             status = CheckStatus.WARNING if is_tolerable else CheckStatus.PROBLEM
             yield Check("database", f"directory {folder} in {where} {_OBSTACLE_TEXTS[obstacle]}", status)

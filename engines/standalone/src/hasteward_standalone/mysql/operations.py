@@ -53,7 +53,7 @@ class Operations(DatabaseOperations):
 
         where = self.place()
         server = self._server(where)
-        yield Check("database", f"{server.flavour} {server.version} answers to {server.user}")
+        yield Check("database", f"{server.flavour} {server.version} accepts the login of {server.user}")
         yield Check("programs", f"{where} has {server.client} and {server.dumper}")
         yield from mysql.table_lock_checks(self.context, server, self.wanted.table_lock_seconds)
         yield from mysql.restore_checks(self.context, server)

@@ -66,7 +66,7 @@ class Operations(DatabaseOperations):
 
         server = self._server()
         login = server.login
-        yield Check("database", f"PostgreSQL {server.release.text} answers to {login.user}")
+        yield Check("database", f"PostgreSQL {server.release.text} accepts the login of {login.user}")
         yield check_programs(self.context, login.place, posixpath.join(login.programs, "pg_dump"))
         if not supports_restrict(server.client.number):
             text = f"psql {server.client.text} has no \\restrict, so a restore here needs --as-superuser"

@@ -109,7 +109,7 @@ def _script(data: RowDiffData, database: ComparedDatabaseData) -> Iterator[str]:
     updates = sum(count.updates for count in counts)
     left_out = sum(count.missing for count in counts) - inserts
     script = "The script" if data.file in {"", STDOUT} else printable(data.file)
-    work = f"inserts {counted(inserts, 'row')}, updates {counted(updates, 'row')} and deletes nothing"
+    work = _work(inserts, updates)
     if data.file:
         yield f"{script} {work}. It has not been applied."
     elif inserts or updates:
@@ -127,6 +127,13 @@ def _script(data: RowDiffData, database: ComparedDatabaseData) -> Iterator[str]:
     for command in (commands.write, commands.review, commands.apply):
         if command:
             yield Hint("  next: ", command)
+
+
+def _work(inserts: int, updates: int) -> str:
+    """Say what a script does that inserts and updates so many rows."""
+    if not updates:
+        return f"inserts {counted(inserts, 'row')}, and updates and deletes nothing"
+    return f"inserts {counted(inserts, 'row')}, updates {counted(updates, 'row')} and deletes nothing"
 
 
 def _deleted_on_purpose(data: RowDiffData) -> str:

@@ -155,7 +155,8 @@ def check_with_window(
     is_reachable = not checks or any(check.verdict is CheckStatus.OK for check in checks)
     if not is_reachable:
         return checks
-    window = check_window(run, request, repository)
+    has_log_job = any(job.cluster == request.cluster for job in log_jobs)
+    window = check_window(run, request, repository, has_log_job=has_log_job)
     of_logs = check_saved_logs(run, request, repository, log_jobs)
     if window is None:
         return (*checks, *of_logs)

@@ -174,7 +174,7 @@ class DoctorRequest:
         except Exception as error:  # noqa: BLE001  whatever a broken kubeconfig or library raises is a finding
             needed = self.kubernetes or self.namespace or self.access != Access()
             if isinstance(error, HastewardError) and error.code in NO_KUBERNETES and not needed:
-                yield CheckData("kubernetes", "skipped", "none is configured; only --via can be used", "")
+                yield CheckData("kubernetes", "skipped", "not set up on this machine", "")
                 return
             yield _problem("kubernetes", error)
             yield CheckData("rights", "skipped", "the API server cannot be reached", "")

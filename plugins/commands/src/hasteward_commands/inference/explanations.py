@@ -187,5 +187,8 @@ def _suggest_clusters(typed: TypedCommand, names: list[str]) -> str:
         if job.text("command", name) == typed.asked.command and job.values.get("method") != "logs"
     ]
     if jobs and len(names) > 1:
-        lines += ["or as the jobs do it", complete_command(settings, Suggestion("run", arguments=jobs))]
+        lines += [
+            "or all of them, with the settings of their jobs",
+            complete_command(settings, Suggestion("run", arguments=jobs)),
+        ]
     return Hint.of_lines(lines)

@@ -44,7 +44,7 @@ def restore(
     yield from (f"  checked:  replaced: {text}" for text in data.replaced)
     yield from (f"  checked:  added: {text}" for text in data.added)
     yield from (f"  off:      {text}" for text in data.switched_off)
-    yield from (f"  note:     {item['text']}" for item in data.passed_over)
+    yield from (Hint("  note:     ", item["text"]) for item in data.passed_over)
     if data.lacks:
         yield paint.bad("Not all has come back:")
         yield from lacks(data.lacks, "  lacks:    ")

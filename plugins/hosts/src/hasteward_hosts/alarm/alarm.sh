@@ -51,7 +51,7 @@ any_stuck() {
 compose() {
   case $state in
     well)
-      title="timer is well again" body="The jobs of $config are started again." next="get status" ;;
+      title="timer is OK again" body="The jobs of $config are started again." next="get status" ;;
     killed)
       title="run was killed" next="get status"
       body="A run of the timer was killed, perhaps for lack of memory. It is retried, later each time." ;;

@@ -143,7 +143,7 @@ def _new_config_lines(data: FirstConfigData, paint: Paint) -> Iterable[str]:
     yield from _log_lines(data, paint)
     if unsaved := ", ".join(data.unsaved_directories):
         yield f"{paint.warn('Not backed up')}: the servers' configuration in {unsaved}"
-        yield "  hint: the file has a section for it, which is commented out"
+        yield "  hint: to back it up, uncomment its section in the configuration file"
     if data.unlabelled:
         yield f"{paint.warn('Not backed up')}, in containers without a label: {', '.join(data.unlabelled)}"
     yield from indented_hint(Hint.of_lines(takeover_hints(data.hosts)))

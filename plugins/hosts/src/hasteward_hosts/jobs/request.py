@@ -465,7 +465,7 @@ class _JobReporter:
                 if event.about is not None and self.job.command == "backup":
                     self.estimates[self.index] = event.about
                 total = sum(self.estimates.values()) if len(self.estimates) == len(self.transferred) else None
-                event = Progress("job", sum(self.transferred.values()), total)
+                event = Progress(self.job.name, sum(self.transferred.values()), total)
             elif isinstance(event, PhaseStarted | StepDone | Warned):
                 event = replace(event, text=f"{about}: {event.text}")
         if isinstance(event, Warned):

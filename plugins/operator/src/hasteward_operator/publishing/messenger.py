@@ -89,7 +89,7 @@ class Messenger:
 
         Without `policies`, the subject is no longer managed. Then a problem that disappears is dropped
         silently, and a problem that remains goes to the same URLs as before. The end of a repair's refusal
-        is not reported either while the cluster is unhealthy, because nothing is well again.
+        is not reported either while the cluster is unhealthy, because nothing is OK again.
         """
         failing_keys = {part.key for part in failing}
         with self._lock:

@@ -33,9 +33,11 @@ def usable_dumps(logs: LogReader, options: RecoveryOptions) -> Iterator[RestoreS
         yield from _accepted_dumps(search)
     if not search.has_found:
         first_and_last_two = search.first_reasons[:1] + search.first_reasons[1:][-2:]
-        why = "; ".join(first_and_last_two) or "there is none from before that moment"
+        has_moment = options.target.time or options.target.before
+        none = "there is none from before that moment" if has_moment else "there is none yet"
+        why = "; ".join(first_and_last_two) or none
         hint = "back up the whole server; recovery is possible from then on"
-        if options.target.time or options.target.before:
+        if has_moment:
             hint = f"choose a moment in the window that `doctor` shows\nif it shows none, {hint}"
         raise Refused(
             f"no backup can serve as a base for the binary logs: {why}", hint=hint, code="recovery.no_base"

@@ -147,7 +147,7 @@ def check_directory(context: EngineContext, host: HostRef, directory: str) -> st
     said = one_line(answer.stdout.decode(errors="replace") or answer.stderr)
     if answer.exit_status:
         raise Refused(
-            f"the data cannot go there: {directory} in {host} {said}",
+            f"the data cannot go there: {directory} on {host} {said}",
             hint="give --into a new or empty directory that the server's user may write to",
             code="restore.directory",
         )
@@ -161,7 +161,7 @@ def made(context: EngineContext, host: HostRef, directory: str, user: str) -> It
     answer = capture(context, host, ["sh", "-c", _MAKE, "sh", directory, user])
     if answer.exit_status:
         raise RunFailed(
-            f"{directory} cannot be made in {host}: {one_line(answer.stderr)}", code="restore.directory"
+            f"{directory} cannot be made on {host}: {one_line(answer.stderr)}", code="restore.directory"
         )
     try:
         yield

@@ -117,7 +117,7 @@ def recover(
         Step(
             f"restore base backup {backup.name} ({rounded_size(backup.size)}, ended"
             f" {in_utc(backup.ended)}) of"
-            f" {live.stanza} into a scratch folder in {live.host}"
+            f" {live.stanza} into a scratch folder on {live.host}"
         ),
         Step("if the archive ends too early, commit empty transactions and switch to a new WAL segment"),
         Step("replay the WAL in an isolated server, up to the last commit of that moment"),

@@ -178,12 +178,12 @@ def plan_recovery(
     setup = replay_setup(context, place, base.major, base.server, options.scratch)
     if setup.platform and base.platform and setup.platform != base.platform:
         raise Untried(
-            f"base backup {base.backup.name} is of {base.platform}, but the programs in {host} are for"
+            f"base backup {base.backup.name} is of {base.platform}, but the programs on {host} are for"
             f" {setup.platform}",
             hint=f"recover it on a machine with {base.platform}, with --keep-server, and dump it there",
             code="scratch.platform",
         )
-    where = f"{options.into} in {host}" if options.into else f"a scratch folder in {host}"
+    where = f"{options.into} on {host}" if options.into else f"a scratch folder on {host}"
     of_server = "" if chosen.saved_until else " and the server's own"
     steps = [
         Step(

@@ -155,7 +155,7 @@ def find_stanza(context: EngineContext, host: HostRef, server: Server, archive_c
     owner = capture(context, host, ["stat", "-L", "-c", "%u", "--", server.directory]).stdout.decode().strip()
     owner_hint = "run it on the server's host as the server's user: --via 'sudo -u postgres'"
     if owner in {"", "0"}:
-        raise not_set_up_error(f"the data directory {server.directory} cannot be seen in {host}", owner_hint)
+        raise not_set_up_error(f"the data directory {server.directory} cannot be seen on {host}", owner_hint)
     place = like_scratch(context, host, owner, "")
     command = command_of(archive_command)
     answer = capture(context, place, [*command, *_QUIET, "--log-level-console=off", "--output=json", "info"])
@@ -182,7 +182,7 @@ def find_stanza(context: EngineContext, host: HostRef, server: Server, archive_c
     if answer.exit_status or unread:
         why = unread[0] if unread else first_error(answer.stderr)
         hint = owner_hint if "Permission denied" in why else check
-        raise Untried(f"pgBackRest cannot read its repository in {host}: {why}", hint=hint)
+        raise Untried(f"pgBackRest cannot read its repository on {host}: {why}", hint=hint)
     raise Refused(
         f"pgBackRest has no stanza for this server, whose system identifier is {server.system_id}",
         hint=check,

@@ -155,12 +155,12 @@ def _how_to_raise(server: Server, retention: WalRetention) -> str:
     if server.patroni_scope:
         setting = f"wal_keep_size={retention.value}"
         command = ShellCommand("patronictl", "edit-config", server.patroni_scope, "--pg", setting)
-        return Hint(f"to keep {retention.value} on every member: ", command)
+        return Hint(f"to keep {retention.value} of WAL on every member: ", command)
     login = server.login
     statements = ("-d", login.home, "-c", _alter_system(retention), "-c", _RELOAD)
     command = ShellCommand(*login.shown_argv(*statements, exec_flags=()))
     where = ", here and on each other member" if retention.is_replicated else ""
-    return Hint(f"to keep {retention.value}, without a restart{where}: ", command)
+    return Hint(f"to keep {retention.value} of WAL, without a restart{where}: ", command)
 
 
 def _replication_checks(context: EngineContext, server: Server) -> Iterator[Check]:

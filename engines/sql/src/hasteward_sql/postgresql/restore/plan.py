@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from hasteward import GivenUp, Plan, Reversal, Step, counted, rounded_size
+from hasteward import GivenUp, HostRef, Plan, Reversal, Step, counted, rounded_size
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,6 +116,9 @@ def restore_title(place: str, snapshot: str, member: str, started: str, *, recov
     """
     if recovered:
         return f"restore snapshot {snapshot[:8]} (recovered, last commit {started}) into {place.rstrip(',')}"
+    # A manifest may spell this host by its command prefix, alone or after a socket.
+    member = re.sub(r"^(/.*) \(from (this host|(runuser|sudo|doas) .*)\)$", r"\1", member)
+    member = member and str(HostRef(name=member))
     source = "" if f" {member}," in f"{place}," else f" from {member}"
     return f"restore snapshot {snapshot[:8]} of {started}{source} into {place.rstrip(',')}"
 
@@ -147,7 +151,7 @@ def _swap_step(item: Replacement, *, keep_old: bool) -> Step:
     if live.sessions:
         action = f"end {counted(live.sessions, 'session')}{applications} of {item.name} and swap it"
     else:
-        action = f"swap out{applications} {item.name}"
+        action = f"replace {item.name}{applications} by the loaded database"
     fate = f"the old one becomes {item.old_name}" if keep_old else "the old one is dropped afterwards"
     reversal = Reversal.REVERSIBLE if keep_old else Reversal.FORWARD_ONLY
     return Step(f"in one transaction: {action}; {fate}", reversal)

@@ -305,7 +305,7 @@ def _gives_up(exchange: DatabaseExchange, live: LiveDatabase) -> str:
 
 def _describe_step(exchange: DatabaseExchange) -> str:
     """Return the text of the plan's step that swaps one database back."""
-    parts = [f"in one transaction with the others: end the sessions of {exchange.name}"]
+    parts = [f"in one transaction: end the sessions of {exchange.name}"]
     if exchange.outgoing is not None:
         parts.append(f"rename it to {exchange.old_name}")
     if exchange.incoming is not None:

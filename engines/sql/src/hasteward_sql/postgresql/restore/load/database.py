@@ -21,6 +21,7 @@ from hasteward import (
     SkippedObject,
     StepDone,
     Warned,
+    counted,
     some_of,
 )
 from hasteward_sql.formatting import some
@@ -725,7 +726,8 @@ class DatabaseLoader:
         elif expected is None:
             self.check = f"{name}: the dump has no object counts to compare"
         else:
-            self.check = f"{name}: {sum(expected.values())} objects of {len(expected)} kinds, as dumped"
+            tables = counted(expected.get("tables", 0), "table")
+            self.check = f"{name}: {tables} and all other objects, as in the backup"
         reporter.emit(StepDone("restore", f"database {name}: loaded, digest verified", routine=True))
 
     def _refresh_views(self, rights: str) -> None:
