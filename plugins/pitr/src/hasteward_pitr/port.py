@@ -202,6 +202,10 @@ class LoggedChange:
 
     `action` is ``DROP TABLE``, ``DELETE`` or the like, and `subject` is the table or database. `rows` is the
     number of changed rows, or None if the log does not record it.
+
+    `is_reachable` is False if it is known that no backup and logs lead to the moment before it. `backup` is
+    the id of a backup that a recovery must name, because other logs may have another transaction of this id.
+    The last reachable change is the one that needs it.
     """
 
     id: str
@@ -209,3 +213,5 @@ class LoggedChange:
     action: str
     subject: str
     rows: int | None = None
+    is_reachable: bool = True
+    backup: str = ""

@@ -36,7 +36,7 @@ def _text(request: ChangesRequest, data: ChangesData, _paint: Paint) -> Iterable
     from hasteward.cli.render.units import moment
 
     if data.changes:
-        yield from _table(data, request.snapshot)
+        yield from _table(data)
     else:
         yield f"The logs show no such change since {moment(data.since)}. --since and --min-rows find more."
     if earlier := data.earlier:
@@ -47,7 +47,7 @@ def _text(request: ChangesRequest, data: ChangesData, _paint: Paint) -> Iterable
         )
 
 
-def _table(data: ChangesData, snapshot: str) -> Iterable[str]:
+def _table(data: ChangesData) -> Iterable[str]:
     from hasteward.cli.common_text import flags
     from hasteward.cli.render.units import moment, table
 
@@ -56,8 +56,15 @@ def _table(data: ChangesData, snapshot: str) -> Iterable[str]:
         for change in data.changes
     ]
     yield from table(("ID", "TIME", "CHANGE", "OF", "ROWS"), rows, right=("ROWS",))
-    yield "To see how the moment before the last one is restored (--database and --table restore less):"
-    target = Flags(before=data.changes[-1].id, snapshot=snapshot or None)
+    is_last = data.target == data.changes[-1]
+    if not is_last:
+        yield "The moment before the last one cannot be restored: the logs continue no backup before it."
+    if data.target is None:
+        yield Hint("next: ", Suggestion("get backups", flags(data.cluster)))
+        return
+    which = "the last one" if is_last else f"{data.target.id} of {moment(data.target.time)}"
+    yield f"To see how the moment before {which} is restored (--database and --table restore less):"
+    target = Flags(before=data.target.id, snapshot=data.snapshot or None)
     yield Hint("next: ", Suggestion("restore", flags(data.cluster), target, dry_run=True))
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import asdict, dataclass, replace
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import TYPE_CHECKING, ClassVar
 
@@ -16,6 +16,7 @@ from hasteward_pitr.queries import LogAccess
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
+    from hasteward_pitr.port import LoggedChange
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,6 +32,11 @@ class LoggedChangeData(Result):
     subject: str
     rows: int | None
 
+    @classmethod
+    def of(cls, change: LoggedChange) -> LoggedChangeData:
+        """Return the data of an engine's change."""
+        return cls(change.id, change.time, change.action, change.subject, change.rows)
+
 
 @dataclass(frozen=True, slots=True)
 class EarlierLogsData(Result):
@@ -44,13 +50,16 @@ class EarlierLogsData(Result):
 class ChangesData(Result):
     """The changes after the time `since`, oldest first.
 
-    `earlier` is set if a part of that time lies in other saved logs, which were not read.
+    `earlier` is set if a part of that time lies in other saved logs, which were not read. `target` is the
+    last change before which a recovery can stop, if any. That needs ``--snapshot`` if `snapshot` is set.
     """
 
     cluster: ClusterData
     since: datetime
     changes: tuple[LoggedChangeData, ...]
     earlier: EarlierLogsData | None = None
+    target: LoggedChangeData | None = None
+    snapshot: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,8 +98,14 @@ class ChangesRequest:
         changes = engine.hooks.changes(
             context=context, cluster=cluster, since=self.since, rows=self.rows, options=options
         )
-        rows = tuple(LoggedChangeData(**asdict(change)) for change in changes)
-        return ChangesData(ClusterData.of(cluster), self.since, rows, self._earlier(access))
+        rows = tuple(map(LoggedChangeData.of, changes))
+        data = ChangesData(ClusterData.of(cluster), self.since, rows, self._earlier(access))
+        for change in reversed(changes):
+            if change.is_reachable:
+                return replace(
+                    data, target=LoggedChangeData.of(change), snapshot=self.snapshot or change.backup
+                )
+        return data
 
     def _earlier(self, access: LogAccess | None) -> EarlierLogsData | None:
         earlier = access.earlier_logs() if access else None

@@ -3,16 +3,27 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
+from dataclasses import replace
 from datetime import UTC, datetime
-from itertools import chain
 from typing import NamedTuple
 
-from hasteward import EngineContext, LoggedChange, RecoveryOptions, Refused, RunFailed, Untried, Warned
+from hasteward import (
+    EngineContext,
+    HastewardError,
+    LoggedChange,
+    RecoveryOptions,
+    RecoveryTarget,
+    Refused,
+    RunFailed,
+    Untried,
+    Warned,
+)
 from hasteward_sql.mysql.collect.catalog import is_ours
 from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.collect.views import OUR_DROP
+from hasteward_sql.mysql.recovery.base_backups import usable_dumps
 from hasteward_sql.mysql.recovery.binlog.log_events import (
     ROWS,
     STATEMENTS,
@@ -23,7 +34,12 @@ from hasteward_sql.mysql.recovery.binlog.log_events import (
 from hasteward_sql.mysql.recovery.binlog.logs import BinaryLogs
 from hasteward_sql.mysql.recovery.binlog.reader import LogReader
 from hasteward_sql.mysql.recovery.binlog.row_counts import count_rows, mapped_table
-from hasteward_sql.mysql.recovery.log_choice import LogChoice, log_choices, logs_after_break
+from hasteward_sql.mysql.recovery.log_choice import (
+    LogChoice,
+    log_choices,
+    logs_after_break,
+    logs_before_unseen_break,
+)
 from hasteward_sql.mysql.recovery.parsing.statements import effects, outline
 from hasteward_sql.mysql.recovery.route import LogCursor, format_utc
 from hasteward_sql.mysql.recovery.saved_logs import SavedLogs
@@ -60,19 +76,60 @@ def list_changes(
     text without values) is rare, because a frequent form is application traffic. If `rows` is 1, all are
     listed. For `server`, `options` and `member` see `log_choices`.
     """
+    knows_backups = options is not None
     options = options or RecoveryOptions()
     visibility = Visibility.of(context, options, lower_case=bool(server and server.lower_case))
     choices = log_choices(context, server, options, member)
-    logs = choices[0].logs
     start = int(since.timestamp())
+    first = choices[0]
+    after_break = choices[-1] if logs_after_break(choices) else None
+    broken = logs_before_unseen_break(choices, member)
+    if broken and broken.logs.now >= start:
+        first, after_break = broken, first
+    logs = first.logs
     found = _logged_changes(_events_since(logs, start), logs.now, start, rows, visibility)
-    if isinstance(logs, SavedLogs):
-        end = format_utc(logs.saved.until.timestamp())
-        context.reporter.emit(
-            Warned("changes.saved", f"the logs in the repository are listed, which end at {end}")
-        )
-        if server and not options.only_saved:
-            found = chain(found, _changes_after_break(context, choices, start, rows, visibility))
+    if not isinstance(logs, SavedLogs):
+        changes = _without_routine(context, found, rows)
+        return _with_way_back(first, changes) if knows_backups else changes
+
+    end = format_utc(logs.saved.until.timestamp())
+    context.reporter.emit(
+        Warned("changes.saved", f"the logs in the repository are listed, which end at {end}")
+    )
+    saved = _without_routine(context, found, rows)
+    later: tuple[LoggedChange, ...] = ()
+    if server and not options.only_saved:
+        found = _changes_after_break(context, after_break and after_break.logs, start, rows, visibility)
+        later = tuple(change for change in _without_routine(context, found, rows) if change not in saved)
+    if after_break:
+        later = _with_way_back(after_break, later)
+    return (*_with_way_back(first, saved, names_backup=after_break is not None), *later)
+
+
+def _with_way_back(
+    choice: LogChoice, changes: tuple[LoggedChange, ...], *, names_backup: bool = False
+) -> tuple[LoggedChange, ...]:
+    """Mark the `changes` of these logs if no backup leads to the last, and so to none of them.
+
+    With `names_backup`, the last gets the backup that does.
+    """
+    if not changes:
+        return changes
+    last = changes[-1]
+    options = replace(choice.options, target=RecoveryTarget(before=last.id))
+    try:
+        base = next(usable_dumps(choice.logs, options))
+    except Refused:
+        return tuple(replace(change, is_reachable=False) for change in changes)
+    except HastewardError:
+        return changes  # The server's own logs are listed without a repository too.
+    return (*changes[:-1], replace(last, backup=base.snapshot_id[:8])) if names_backup else changes
+
+
+def _without_routine(
+    context: EngineContext, found: Iterable[tuple[int, LoggedChange]], rows: int
+) -> tuple[LoggedChange, ...]:
+    """Return the changes that were `found`, each with its form, except those of a frequent form."""
     by_form: dict[int, list[tuple[int, LoggedChange]]] = {_ALWAYS_LISTED: []}
     for order, (form, change) in enumerate(found):
         group = form if rows > 1 else _ALWAYS_LISTED
@@ -114,11 +171,11 @@ def times_in_server(choice: LogChoice, transaction_id: str) -> list[int]:
 
 
 def _changes_after_break(
-    context: EngineContext, choices: Sequence[LogChoice], start: int, min_rows: int, visibility: Visibility
+    context: EngineContext, live: LogReader | None, start: int, min_rows: int, visibility: Visibility
 ) -> Iterator[tuple[int, LoggedChange]]:
     """Yield the changes of a server that does not continue the saved logs. Warn of what may be missing."""
     reason = "they are off, filtered or not readable"
-    if live := logs_after_break(choices):
+    if live:
         try:
             file, begin = _file_at(live, start)
             text = (

@@ -61,6 +61,20 @@ def logs_after_break(choices: Sequence[LogChoice]) -> BinaryLogs | None:
     return last if isinstance(first, SavedLogs) and isinstance(last, BinaryLogs) else None
 
 
+def logs_before_unseen_break(choices: Sequence[LogChoice], member: str) -> LogChoice | None:
+    """Return the saved logs if a backup has followed their break, which no log job has recorded yet.
+
+    Once it is recorded, core names these logs itself.
+    """
+    if isinstance(choices[0].logs, SavedLogs | ContinuedLogs):
+        return None
+    for choice in choices[1:2]:
+        logs = choice.logs
+        if isinstance(logs, SavedLogs) and logs.saved.may_go_on and logs.saved.member == member:
+            return choice
+    return None
+
+
 def _successor(logs: LogReader, server: Server | None, options: RecoveryOptions) -> str:
     """Return the version of `server` if its programs are to replay the saved logs, and otherwise "".
 

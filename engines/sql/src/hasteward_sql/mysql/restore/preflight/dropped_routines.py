@@ -1,4 +1,4 @@
-"""Tells the grants that the server has dropped with a routine from those that a person has revoked. Pure.
+"""Tells the grants that the server has dropped with a routine from those that a person has revoked.
 
 A routine that is missing comes back with the grants of the backup. Any other missing grant stays revoked.
 """
