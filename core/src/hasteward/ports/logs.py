@@ -48,7 +48,10 @@ class LogSource(Protocol):
         """Return where this log continues the backup. Raise Refused with the reason if it does not."""
 
     def check(self, saved: LogRange, until: datetime) -> LogBreak | None:
-        """Return None if the log still has the end of a range that was saved at `until`, unchanged."""
+        """Return None if the log still has the end of a range that was saved at `until`, unchanged.
+
+        Or if that file is gone, and the log proves that its first file goes on without a lost commit.
+        """
 
     def read(self, start: LogPosition, limit: int, last: LogRange | None, into: BinaryIO) -> LogRange:
         """Write a file's bytes from `start` into the empty file `into`, proven, and return their range.

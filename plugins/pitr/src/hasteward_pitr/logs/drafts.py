@@ -55,6 +55,8 @@ class Drafter:
     def position_after(self, saved: LogRange) -> LogPosition | None:
         """Return where the log goes on after a range, or None if it has nothing new."""
         sizes = self.source.sizes
+        if saved.file not in sizes:  # `LogSource.check` has proven that the first file continues it.
+            return LogPosition(next(iter(sizes)), 0)
         if saved.end < sizes[saved.file]:
             return LogPosition(saved.file, saved.end)
         files = list(sizes)
@@ -93,7 +95,9 @@ class Drafter:
     def _read_again(self, last: LogPiece, spool: BinaryIO) -> LogPiece | None:
         """Read the files of `last`, with what is new in its last one. Return None if the server lacks one."""
         sizes = self.source.sizes
-        if any(sizes.get(saved.file) != saved.end for saved, _ in last.earlier):
+        if last.range.file not in sizes or any(
+            sizes.get(saved.file) != saved.end for saved, _ in last.earlier
+        ):
             return None
         _empty(spool)
         earlier = []

@@ -5,6 +5,7 @@ from __future__ import annotations
 
 import os
 import re
+import shlex
 import shutil
 import subprocess
 import time
@@ -148,6 +149,34 @@ def test_logs_that_were_purged_before_they_were_saved_are_a_break(mysql: bool) -
         # A backup by hand ends the break.
         site.said("backup")
         assert logs_data(site)["broken"] is None
+
+
+def test_a_purge_that_takes_no_unsaved_transaction_is_no_break(site: LoggedSite) -> None:
+    insert(site, 2)
+    site.save_logs()
+    site.sql("FLUSH BINARY LOGS; FLUSH BINARY LOGS")
+    site.purge()
+    insert(site, 3)
+    assert "started again" not in planned(site, "--at", moment())
+
+    data = logs_data(site)
+    assert data["broken"] is None
+    assert "crash" not in site.save_logs()
+
+    site.replace_server()
+    assert "started again" not in site.said("restore", "--at", "latest", "--yes")
+    assert site.numbers() == "1,2,3"
+
+
+def test_the_same_gtids_after_a_reset_are_no_evidence_that_a_purge_took_nothing(site: LoggedSite) -> None:
+    site.save_logs()
+    saved = site.gtid
+    moment()
+    site.sql(f"RESET MASTER; SET gtid_seq_no = {saved.split('-')[2]}; INSERT INTO a.t VALUES (2, '')")
+    site.sql("FLUSH BINARY LOGS")
+    site.purge()
+
+    assert logs_data(site, status=5)["broken"]
 
 
 @pytest.mark.parametrize(
@@ -394,6 +423,41 @@ def test_the_changes_after_a_break_are_listed_and_not_taken_for_saved_ones(site:
 
     site.restart()
     assert "the server's own logs may be missing" in site.said("get", "changes")
+
+
+def test_after_a_break_all_drops_are_listed_and_the_suggested_restore_runs(site: LoggedSite) -> None:
+    def drop(table: str) -> str:
+        site.sql(f"CREATE TABLE a.{table} (n INT); DROP TABLE a.{table}")
+        return site.gtid
+
+    def listed() -> list[str]:
+        return [change["subject"] for change in site.json("get", "changes")["changes"]]
+
+    def run_suggestion() -> str:
+        """Run the first `next:` as it is printed, and return it."""
+        lines = site.tool.said("get", "changes", *site.flags).splitlines()
+        command = next(line for line in lines if line.startswith("next: "))
+        site.tool.said(*shlex.split(command)[2:])
+        return command
+
+    saved = drop("saved")
+    site.save_logs()
+    drop("purged")
+    site.sql("FLUSH BINARY LOGS")
+    site.purge()
+    drop("unreachable")
+    assert f"--before {saved} " in run_suggestion()
+
+    moment()
+    site.said("backup")
+    assert listed() == ["a.saved", "a.unreachable"]
+    assert f"--before {saved} " in run_suggestion()
+
+    site.save_logs(status=5)
+    assert listed() == ["a.unreachable"]
+    assert "hasteward get backups" in run_suggestion()
+    newest = drop("newest")
+    assert f"--before {newest} " in run_suggestion()
 
 
 def test_an_id_that_the_server_has_issued_again_stays_ambiguous_after_a_backup(site: LoggedSite) -> None:

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import hashlib
 import io
+import re
 from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
@@ -52,6 +53,8 @@ from hasteward_sql.mysql.recovery.swaps import with_event
 #: the keys of `LogRange.details` beside those of `ReplaySettings`: the file's creation and the server's time
 CREATED = "created"
 NOW = "now"
+#: the `_state_digest` of a range that has all that the server had logged
+_STATE = "state"
 #: more than the opening events of a file, and than most events
 _MARGIN = 1024 * 1024
 #: How much is fetched to see a seam. The server logs an aborted connection if it has more to send than that.
@@ -138,7 +141,7 @@ class BinlogSource:
         return LogPosition(position["file"], int(position["offset"]))
 
     def check(self, saved: LogRange, until: datetime) -> LogBreak | None:
-        """Return None if the server's file still ends the saved range with the same event."""
+        """Return None if the server's logs still have the saved range's end, or provably go on from it."""
         return find_break(self.logs, saved, until)
 
     def read(self, start: LogPosition, limit: int, last: LogRange | None, into: BinaryIO) -> LogRange:
@@ -164,16 +167,18 @@ class BinlogSource:
         into.truncate(scan.stored)
 
         earlier_seam = _Seam.of_range(last) if last else None
-        is_next_file = last is not None and last.file != file
         seam = scan.seam or earlier_seam
         details = {
             CREATED: str(scan.created),
             NOW: str(self.logs.now),
             **self._settings_of(file, last).details,
         }
+        if self.logs.state and (file, scan.end) == list(self.sizes.items())[-1]:
+            details[_STATE] = _state_digest(self.logs, self.logs.state.gtids)
         # Without a seam, the previous file has ended right after a backup. A server closes it with an event.
         was_closed = earlier_seam is not None and earlier_seam.kind in {ROTATE, STOP}
-        follows_crash = is_next_file and not was_closed
+        # A file that is purged is only continued if the server has not restarted.
+        follows_crash = last is not None and last.file != file and last.file in self.sizes and not was_closed
         return LogRange(file, offset, scan.end, str(seam or ""), details, follows_crash, swap=scan.swap)
 
     def _settings_of(self, file: str, last: LogRange | None) -> ReplaySettings:
@@ -264,6 +269,8 @@ def find_break(logs: BinaryLogs, saved: LogRange, until: datetime) -> LogBreak |
     if is_long_enough and _has_seam(logs, saved):
         return None
     oldest = next(name for name, size in logs.sizes.items() if size)
+    if _was_purged_without_loss(logs, saved):
+        return None
     if _has_lost_saved_events(logs, saved, oldest=oldest, saved_at=until):
         cause = "as after a crash without sync_binlog, or on another server or an older copy of its volume"
         return LogBreak(f"the server's logs lack what was saved of {saved.file}, {cause}", has_data=False)
@@ -272,6 +279,26 @@ def find_break(logs: BinaryLogs, saved: LogRange, until: datetime) -> LogBreak |
     if saved.branch is not None and was_issued_before(saved.branch, logs.opening_gtids(oldest)):
         return LogBreak(reason, has_data=True)
     return LogBreak(reason, has_data=None)
+
+
+def _state_digest(logs: BinaryLogs, gtids: str) -> str:
+    """Return a digest of MariaDB's `gtids` that changes with a restart or a reset; "" if none is known."""
+    if not (logs.state and logs.look.boot):
+        return ""
+    words = [logs.look.boot, logs.state.resets, *sorted(re.findall(r"\d+-\d+-\d+", gtids))]
+    return hashlib.sha256(" ".join(words).encode()).hexdigest()[:16]
+
+
+def _was_purged_without_loss(logs: BinaryLogs, saved: LogRange) -> bool:
+    """Return whether the saved file is purged, and the first one left opens with exactly the saved GTIDs.
+
+    The rest of that file, and any purged after it, then had no transaction.
+    """
+    state = saved.details.get(_STATE)
+    if not state or saved.file in logs.sizes:
+        return False
+    first, size = next(iter(logs.sizes.items()))
+    return size > 0 and _state_digest(logs, logs.opening_gtids(first)) == state
 
 
 def _has_lost_saved_events(logs: BinaryLogs, saved: LogRange, *, oldest: str, saved_at: datetime) -> bool:

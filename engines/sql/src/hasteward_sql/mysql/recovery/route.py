@@ -247,8 +247,11 @@ def no_such_change(gtid: str) -> Refused:
 
 
 def _is_restart(event: LogEvent, previous: LogEvent | None) -> bool:
-    """Return whether `event` opens a file without a preceding ROTATE, which means a server restart."""
-    return event.kind == FORMAT and previous is not None and previous.kind != ROTATE
+    """Return whether `event` opens a file after a restart of the server.
+
+    A file that was purged without a loss lacks its ROTATE too, but the next one is not of a startup.
+    """
+    return event.kind == FORMAT and previous is not None and previous.kind != ROTATE and event.at_startup
 
 
 def _check_opening(event: LogEvent, previous: LogEvent | None, cursor: LogCursor, route: ReplayRoute) -> None:

@@ -81,6 +81,11 @@ $p --defaults-file=/dev/stdin "$@" --to-last-log --result-file="$d/" "$f" | cat
 _ENCRYPTION_HEADER = 512
 #: A Galera member logs the commits of the others a little later. This waits for those made so far.
 _CATCH_UP = "SET SESSION wsrep_sync_wait = 1; SELECT 1 INTO @applied;"
+#: RESET MASTER, after which the same GTIDs name other transactions, counts in ``Com_reset``.
+_STATE = (
+    "@@gtid_binlog_state,"
+    " (SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'COM_RESET')"
+)
 
 
 def log_program(server: Server) -> str:
@@ -103,8 +108,18 @@ class _PausedRead(NamedTuple):
     events: Generator[LogEvent]
 
 
+class LoggedState(NamedTuple):
+    """MariaDB's last `gtids` of each domain and server, and the number of `resets` since its start."""
+
+    gtids: str
+    resets: str
+
+
 class BinaryLogs(LogReader):
-    """The binary logs of a live server. Unless they are `is_readable`, they can only be listed."""
+    """The binary logs of a live server. Unless they are `is_readable`, they can only be listed.
+
+    `state` is what the server had logged just before `sizes` were read, if its GTIDs tell that.
+    """
 
     def __init__(
         self,
@@ -115,6 +130,7 @@ class BinaryLogs(LogReader):
         ahead: int = 0,
         *,
         is_readable: bool = True,
+        state: LoggedState | None = None,
     ) -> None:
         self.context = context
         self.server = self.live = server
@@ -122,6 +138,7 @@ class BinaryLogs(LogReader):
         self.now = now
         self.sizes = sizes
         self.ahead = ahead
+        self.state = state
         self._is_readable = is_readable
         self._paused: _PausedRead | None = None
         self.read_ahead = ReadAhead(sizes, partial(_fetch_files, context, server))
@@ -414,8 +431,10 @@ def list_logs(context: EngineContext, server: Server, *, is_readable: bool = Fal
     _require_logs(server)
     is_mysql = server.flavour is Flavour.MYSQL
     catch_up = _CATCH_UP if server.galera else ""
-    (now,), status, *files = server.table(
-        context, f"SELECT UNIX_TIMESTAMP(); {catch_up} {status_sql(server)}; SHOW BINARY LOGS"
+    # MySQL can log transactions without GTIDs, and Galera issues some GTIDs twice.
+    state_columns = "" if is_mysql or server.galera else f", {_STATE}"
+    (now, *state), status, *files = server.table(
+        context, f"SELECT UNIX_TIMESTAMP(){state_columns}; {catch_up} {status_sql(server)}; SHOW BINARY LOGS"
     )
     if option := filter_option(status):
         raise Refused(
@@ -431,6 +450,6 @@ def list_logs(context: EngineContext, server: Server, *, is_readable: bool = Fal
             code="recovery.log_filtered",
         )
     ahead = int(now) - int(context.clock.now().timestamp())
-    return BinaryLogs(
-        context, server, int(now), {row[0]: _size(row) for row in files}, ahead, is_readable=is_readable
-    )
+    sizes = {row[0]: _size(row) for row in files}
+    logged = LoggedState(*state) if state else None
+    return BinaryLogs(context, server, int(now), sizes, ahead, is_readable=is_readable, state=logged)
