@@ -65,6 +65,9 @@ class SnapshotOwner:
                 code = "snapshot.other_cluster"
                 name = f"{taken.tags.namespace}/{taken.tags.cluster}"
                 text = f"this server is new and empty; the backup is from the one that was {name} before"
+            case IdentityMatch.OTHER if match_identity(self.origin, taken.identifiers) is IdentityMatch.SAME:
+                code = "snapshot.other_cluster"
+                text = "the backup is from the earlier server whose data was restored into this one"
             case IdentityMatch.OTHER:
                 code = "snapshot.other_cluster"
                 text = f"{about} is of another server named {self.cluster}: {self._differences(taken)}"
