@@ -6,6 +6,7 @@ import os
 import signal
 import subprocess
 import sys
+import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from dataclasses import replace
@@ -17,6 +18,7 @@ from real_restic import PASSWORD
 from hasteward.domain.errors import RepositoryLocked, RunFailed
 from hasteward_restic.lock_holders import Holder
 from hasteward_restic.locks import Lock, are_dead, remove_stale, run_locking
+from hasteward_restic.program import ResticProgram
 from hasteward_restic.repository import ResticRepository
 
 LOCK = Lock("db1", 15, renewed=1010)
@@ -198,3 +200,24 @@ def test_a_damaged_lock_is_left_to_a_person_whose_command_is_printed(
     command = refusal.value.hint.partition("then: ")[2]
     subprocess.run(["sh", "-c", command], env=os.environ | {"RESTIC_PASSWORD": PASSWORD}, check=True)
     assert locks_in(location) == set()
+
+
+def test_the_wait_for_a_lock_says_that_its_process_has_ended_and_how_to_remove_it(
+    repository: ResticRepository, program: ResticProgram, location: Path
+) -> None:
+    backup = [program.path, "--repo", location, "backup", "--stdin"]
+    with subprocess.Popen(
+        backup, env=os.environ | {"RESTIC_PASSWORD": PASSWORD}, stdin=subprocess.PIPE
+    ) as restic:
+        while not list(location.glob("locks/" + "?" * 64)):
+            time.sleep(0.05)
+        restic.kill()
+    waits: list[str] = []
+    repository.on_lock_wait(waits.append)
+
+    with pytest.raises(RepositoryLocked):
+        run_locking(replace(repository.launcher, retry_lock=3), ["prune"], doing="pruning")
+
+    assert f"no process {restic.pid} runs here" in waits[0]
+    assert waits[0].endswith("unlock` removes it now")
+    assert len(locks_in(location)) == 1

@@ -15,6 +15,7 @@ import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 
+from hasteward.adapters.location import restic_command
 from hasteward.domain.errors import RepositoryLocked, RunFailed
 from hasteward.domain.events import WAIT_REPEAT_SECONDS
 from hasteward_restic.failures import Retries
@@ -59,6 +60,12 @@ class LockReader:
         self._known: dict[str, Lock] = {}
         #: when each name was first listed
         self._appeared: dict[str, float] = {}
+        self._listed: list[str] = []
+
+    @property
+    def last_read(self) -> list[Lock]:
+        """The locks of the last listing, as far as they were read."""
+        return [self._known[name] for name in self._listed if name in self._known]
 
     def start_listing(self) -> Query:
         """Begin to list the locks in the background, for `names`."""
@@ -72,6 +79,7 @@ class LockReader:
         """
         with contextlib.closing(started or self.start_listing()) as query:
             names = query.answer().decode().split()
+        self._listed = names
         now = time.monotonic()
         for name in names:
             self._appeared.setdefault(name, now)
@@ -211,6 +219,7 @@ def retry_while_locked[T](
         seconds_left = deadline - time.monotonic()
         # each time, because a dead lock stays for as long as there is a live one
         if not remove_stale(launcher, reader) and seconds_left > 0:
+            obstacle += _about_ended(launcher, reader)
             announcement = announcement or f"waiting for up to {seconds_left:.0f} s: {obstacle}"
             if time.monotonic() >= next_report:
                 launcher.retries.on_lock_wait(announcement)
@@ -222,6 +231,30 @@ def retry_while_locked[T](
         is_last_attempt = time.monotonic() >= deadline
         if before_retry:
             before_retry()
+
+
+def _about_ended(launcher: Launcher, reader: LockReader) -> str:
+    """Return the end of a message about locks, if one names this host and a process that does not run here.
+
+    That proves nothing, because containers and cloned hosts share host names. So a person decides.
+    """
+    for lock in reader.last_read:
+        if lock.hostname == os.uname().nodename and _has_ended(lock.pid):
+            expiry = time.strftime("%H:%M UTC", time.gmtime(lock.renewed + EXPIRY_SECONDS))
+            unlock = restic_command(launcher.location, launcher.named, "unlock")
+            return (
+                f"; no process {lock.pid} runs here, and its lock expires at {expiry}; if no other host or"
+                f" container named {lock.hostname} uses the repository, `{unlock}` removes it now"
+            )
+    return ""
+
+
+def _has_ended(pid: int) -> bool:
+    try:
+        os.kill(pid, 0)
+    except OSError as error:
+        return isinstance(error, ProcessLookupError)  # not the process of another user
+    return False
 
 
 def run_locking(
