@@ -265,18 +265,14 @@ class Execution:
             text = "the repository does not answer, restic is retrying"
             self.warn("repository.retrying", f"{text} (for up to {request.stall_seconds:g} s): {reason}")
 
-        def reading_unlocked(reason: str) -> None:
-            text = "going on without a lock, so a prune can make this run fail"
-            self.warn("repository.unlocked", f"{text}: {reason}")
-
         if provides(repository, traits.RetryingRepository):
             repository.on_retry(retrying)
         if provides(repository, traits.WaitingRepository):
             repository.on_lock_wait(lambda text: self.recorder.emit(StepDone("lock", text, waiting=True)))
         if provides(repository, traits.QueriedRepository):
             repository.on_query(self.recorder.show_repository_wait)
-        if provides(repository, traits.UnlockedReadRepository):
-            repository.on_unlocked_read(reading_unlocked)
+        if provides(repository, traits.WarningRepository):
+            repository.on_warning(self.warn)
 
     def _recovery_hint(self, request: RepositoryRequest) -> str:
         """Return the first plugin's hint on how to recover a deleted repository; "" if there is none."""

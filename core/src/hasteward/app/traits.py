@@ -154,11 +154,11 @@ class QueriedRepository(Protocol):
         """Call `report` with the location before waiting for an answer, and with "" after it."""
 
 
-class UnlockedReadRepository(Protocol):
-    """A repository that is read without a lock if the wait for that lock runs out."""
+class WarningRepository(Protocol):
+    """A repository that goes on in spite of a problem, such as a snapshot that cannot be read."""
 
-    def on_unlocked_read(self, report: Callable[[str], None]) -> None:
-        """Call `report` with the reason when that happens."""
+    def on_warning(self, warn: Callable[[str, str], None]) -> None:
+        """Call `warn` with the code and the text of each such warning."""
 
 
 class RecoverableRepository(Protocol):

@@ -14,13 +14,17 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import cache, cached_property
 from pathlib import Path
+from stat import S_ISREG
 from typing import TYPE_CHECKING, NamedTuple
 
 from hasteward import __version__
 from hasteward.adapters.files import try_write
 from hasteward.adapters.location import local_path
 from hasteward.adapters.xdg import xdg_path
+from hasteward.app.traits import WarningRepository
 from hasteward.domain.snapshots.listing import Snapshot
+from hasteward.ports.optional import provides
+from hasteward.ports.request import PasswordFile
 from hasteward_restic.known_repositories import location_key
 
 if TYPE_CHECKING:
@@ -60,15 +64,17 @@ class _Cached(NamedTuple):
 
     fingerprint: str
     snapshots: int
+    password: str
     listing: bytes
 
 
 @dataclass(frozen=True, slots=True)
 class Listing:
-    """The id and the snapshots of a repository."""
+    """The id and the snapshots of a repository. `damage` says which snapshots could not be read, if any."""
 
     id: str
     snapshots: list[Snapshot]
+    damage: str = ""
 
 
 @cache
@@ -83,7 +89,8 @@ class PendingListing:
     """The current snapshots of a repository. The cache stands in for files that have not changed.
 
     restic lists the others in the background, and the thread that has created this object must last until it
-    is closed. The cache is never used in place of a repository that cannot be reached.
+    is closed. The cache is never used in place of a repository that cannot be reached, or that the password
+    does not open: restic tests the password, unless it is in the unchanged file that has passed that test.
     """
 
     def __init__(self, run: Execution, request: RepositoryRequest) -> None:
@@ -91,8 +98,14 @@ class PendingListing:
         self._files = files = _files_of(request.location)
         self._earlier: list[Snapshot] = []
         self._source: Listing | Repository
-        if cached := _load(request.location, files):
+        self._password = _password_state(request)
+        self._unopened: Listing | None = None
+        if self._password and (cached := _load(request.location, files, password=self._password)):
             self._source = cached
+            return
+        if cached := _load(request.location, files):
+            self._unopened = cached
+            self._source = _start_opening(run, request)
             return
         if files and (added := _added_snapshots(request.location, files)):
             self._source = _start_listing(run, replace(request, needed=added))
@@ -108,12 +121,23 @@ class PendingListing:
         if isinstance(source, Listing):
             return source
         repository_id = source.open().id
-        # restic may have listed more than was `needed`.
-        by_id = {snapshot.id: snapshot for snapshot in (*self._earlier, *source.snapshots())}
-        current = Listing(repository_id, list(by_id.values()))
-        if self._files:
-            _store(self.request.location, self._files, current)
+        current = self._unopened
+        if current is None or current.id != repository_id:
+            current = self._list(source, repository_id)
+        elif not self._password:
+            return current  # the cache would stay as it is
+        # A damaged listing is not cached, so that every command that lists the snapshots meets the damage.
+        if self._files and not current.damage:
+            _store(self.request.location, self._files, current, self._password)
         return current
+
+    def _list(self, repository: Repository, repository_id: str) -> Listing:
+        warnings: dict[str, str] = {}
+        if provides(repository, WarningRepository):
+            repository.on_warning(warnings.__setitem__)
+        # restic may have listed more than was `needed`.
+        by_id = {snapshot.id: snapshot for snapshot in (*self._earlier, *repository.snapshots())}
+        return Listing(repository_id, list(by_id.values()), warnings.get("repository.damaged", ""))
 
     def close(self) -> None:
         """End restic if it is still running."""
@@ -121,13 +145,28 @@ class PendingListing:
             self._source.close()
 
 
-def _start_listing(run: Execution, request: RepositoryRequest) -> Repository:
+def _start_opening(run: Execution, request: RepositoryRequest) -> Repository:
     password = run.secret(request.password, request.access)
     # `run.repository` would keep the repository open until the run ends.
     repository = run.world.repository(request, password)
-    repository.prefetch("snapshots")
     repository.prefetch("open")
     return repository
+
+
+def _start_listing(run: Execution, request: RepositoryRequest) -> Repository:
+    repository = _start_opening(run, request)
+    repository.prefetch("snapshots")
+    return repository
+
+
+def _password_state(request: RepositoryRequest) -> str:
+    """Return a word that changes with the password's file, and tells nothing of it; "" for other sources."""
+    if isinstance(request.password, PasswordFile):
+        with suppress(OSError):
+            state = Path(request.password.name).stat()
+            if S_ISREG(state.st_mode):
+                return f"{state.st_dev}-{state.st_ino}-{state.st_ctime_ns}"
+    return ""
 
 
 def opened_listing(repository: Repository, location: str) -> list[Snapshot]:
@@ -166,14 +205,14 @@ def _cache_file(location: str) -> Path | None:
     return xdg_path(os.environ, "CACHE", f"hasteward/listings/{name}.json")
 
 
-def _store(location: str, files: _Files, listing: Listing) -> None:
+def _store(location: str, files: _Files, listing: Listing, password: str) -> None:
     """Cache a listing, under a title with the fingerprint of the `files` and the number of their snapshots.
 
     The number is 0 unless the listing has exactly these files. So one that restic has skipped is read again
-    after the next change.
+    after the next change. The title ends with the `_password_state` that has opened the repository.
     """
     is_exact = {snapshot.id for snapshot in listing.snapshots} == {name for _, name, _ in files.snapshots}
-    title = f"{files.fingerprint} {len(files.snapshots) if is_exact else 0}\n"
+    title = f"{files.fingerprint} {len(files.snapshots) if is_exact else 0} {password or '-'}\n"
     try_write(_cache_file(location), title.encode() + _codec().dump_json(listing, exclude_defaults=True))
 
 
@@ -184,15 +223,19 @@ def _read(location: str) -> _Cached | None:
         return None
     try:
         with file.open("rb") as cached:
-            fingerprint, count = cached.readline().decode().split()
-            return _Cached(fingerprint, int(count), cached.read())
+            fingerprint, count, password = cached.readline().decode().split()
+            return _Cached(fingerprint, int(count), password, cached.read())
     except OSError, ValueError:
         return None
 
 
-def _load(location: str, files: _Files | None) -> Listing | None:
-    """Return the cached listing; None if it is missing or invalid, or is of other files."""
-    if files and (cached := _read(location)) and cached.fingerprint == files.fingerprint:
+def _load(location: str, files: _Files | None, *, password: str = "") -> Listing | None:
+    """Return the cached listing; None if it is missing or invalid, or is of other files.
+
+    If a `password` is given, as a `_password_state`, the listing must have been opened with that.
+    """
+    cached = _read(location) if files else None
+    if files and cached and cached.fingerprint == files.fingerprint and password in {"", cached.password}:
         with suppress(ValueError):
             return _codec().validate_json(cached.listing)
     return None

@@ -67,6 +67,8 @@ class RepositoryContents:
     chains: Mapping[str, Sequence[LogChain]] = field(default_factory=dict)
     replayed: frozenset[str] = frozenset()
     accepted: frozenset[str] = frozenset()
+    #: says which snapshots are missing from `snapshots`, because they could not be read
+    unreadable: str = ""
 
     def holdings(self, cluster: str, now: datetime | None = None) -> Holdings:
         """Return the backups and the saved logs of ``ENGINE/NAMESPACE/NAME``."""
@@ -95,6 +97,8 @@ class RepositoryContents:
             damaged = counted(sum(entry.damaged for entry in self.entries), "backup")
             text = f"a check has found damage on {damage.found:%Y-%m-%d}; {damaged} cannot be restored"
             yield Damaged(self.name, text, self.flags)
+        elif self.unreadable:
+            yield Damaged(self.name, self.unreadable, self.flags)
         disk = disk_of(self.location)
         space = disk.space() if disk else None
         if not space:
@@ -167,6 +171,7 @@ def contents_of(
     return replace(
         contents,
         id=listed.id,
+        unreadable=listed.damage,
         snapshots=listed.snapshots,
         entries=all_entries,
         backups=by_cluster(all_entries),

@@ -65,6 +65,9 @@ _CRASH = re.compile(r"^(?:panic|fatal error): .*", re.MULTILINE)
 _NO_SESSION = re.compile("unable to start the sftp session|error talking HTTP to rclone")
 _TRANSPORT_ERROR = re.compile(r"^(?:subprocess )?((?:ssh|rclone): (?!Connection closed).+)", re.MULTILINE)
 _CACHE = "unable to open cache"
+#: ``Ignoring "3f5a…": failed to load snapshot 3f5a…: LoadRaw(<snapshot/3f5a…>): invalid data returned``
+_SKIPPED_SNAPSHOT = re.compile(r'^Ignoring "([0-9a-f]{64})": (failed to load snapshot .*)', re.MULTILINE)
+_NO_SUCH_FILE = re.compile(r"no such file|n[o']t exist|NoSuchKey|not ?found|\b404\b", re.IGNORECASE)
 _HELD_BY = re.compile(r"already locked (exclusively )?by (.*)")
 
 
@@ -245,6 +248,15 @@ def _error_from_status(
     if _FULL.search(reason):
         return _storage_full_error(message, location, named)
     return index_missing(message, location, named) or _error_from_message(message, reason, doing)
+
+
+def skipped_snapshots(stderr: str) -> list[str]:
+    """Return the ids of the snapshots that restic has left out of a listing, which it ends with status 0.
+
+    A file that is gone does not count: a prune may have removed it during the listing.
+    """
+    skipped = _SKIPPED_SNAPSHOT.findall(stderr)
+    return sorted({snapshot_id for snapshot_id, why in skipped if not _NO_SUCH_FILE.search(why)})
 
 
 def _unlock_hint(location: str, named: Sequence[str]) -> str:

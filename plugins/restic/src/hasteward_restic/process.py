@@ -22,7 +22,15 @@ from hasteward.adapters.folders import temporary_directory
 from hasteward.domain.errors import DependencyError, HastewardError, WrongPassword
 from hasteward.domain.restic_options import ResticOptions
 from hasteward_restic.environment import cache_usable, child_environment
-from hasteward_restic.failures import REJECTED, Redactor, ResticExit, Retries, failure, stalled
+from hasteward_restic.failures import (
+    REJECTED,
+    Redactor,
+    ResticExit,
+    Retries,
+    failure,
+    skipped_snapshots,
+    stalled,
+)
 from hasteward_restic.lock_holders import HolderRecord, new_record
 from hasteward_restic.password import Password, password_descriptor
 from hasteward_restic.program import ResticProgram
@@ -430,6 +438,8 @@ class Query:
         self._is_retry = again
         self._password = launcher.password.reveal()
         self._process = launcher.start(arguments)
+        #: after `answer`: the ids of the snapshots that restic could not read, and went on without
+        self.skipped_snapshots: list[str] = []
 
     @property
     def has_ended(self) -> bool:
@@ -448,20 +458,27 @@ class Query:
         except ResticStalled:
             raise self._process.stall_error(self._doing, patience) from None
         if outcome.wrong_password and self._launcher.password.refused(self._password):
-            return self._launcher.run(self._arguments, doing=self._doing)
+            return self._repeat(again=False)
         if outcome.cache_unread and not self._is_retry:
             # Try once more: if two restic processes create the cache at the same time, one can read the
             # other's version file while it is still empty.
-            second = Query(self._launcher, self._arguments, doing=self._doing, again=True)
-            with contextlib.closing(second):
-                return second.answer()
+            return self._repeat(again=True)
         if outcome.status != 0:
             error = self._process.failure(self._doing, self._launcher.location)
             if isinstance(error, WrongPassword):
                 source = self._launcher.password.source
                 error.hint = f"the password was taken from {source}; give this repository's own"
             raise error
+        self.skipped_snapshots = skipped_snapshots(self._process.stderr_text())
         return outcome.stdout
+
+    def _repeat(self, *, again: bool) -> bytes:
+        """Return the output of a second run of the command."""
+        second = Query(self._launcher, self._arguments, doing=self._doing, again=again)
+        with contextlib.closing(second):
+            output = second.answer()
+        self.skipped_snapshots = second.skipped_snapshots
+        return output
 
     def close(self) -> None:
         """End the command."""

@@ -21,6 +21,7 @@ from hasteward.domain.restic_options import ResticOptions
 from hasteward.domain.snapshots.gaps import NO_GAPS
 from hasteward.domain.snapshots.listing import METADATA_TYPES, Snapshot, SnapshotTags
 from hasteward.domain.suggestion import Hint, Suggestion
+from hasteward.domain.units import some_of
 from hasteward.ports.context import TreeNode
 from hasteward.ports.repository import LockPurpose, Repository, RepositoryInfo, Saved, SaveStream
 from hasteward.ports.tree import Walk
@@ -123,7 +124,7 @@ class ResticRepository:
         #: whether the next query takes a lock, as a probe; and whether the probe has met another's lock
         self._is_probe_due = False
         self._must_wait = False
-        self._on_unlocked_read: Callable[[str], None] = lambda _: None
+        self.warn: Callable[[str, str], None] = lambda _code, _text: None
         self._on_query: Callable[[str], None] = lambda _: None
         self.disk = disk_of(location)
         self._where = redact_location(location)
@@ -132,6 +133,8 @@ class ResticRepository:
         self._needed = needed
         self._id = ""
         self._was_empty = False
+        #: the ids of the snapshots that restic has left out of the listing, because it could not read them
+        self._unreadable: Sequence[str] = ()
 
     def __repr__(self) -> str:
         return f"ResticRepository({self._where!r})"
@@ -148,9 +151,9 @@ class ResticRepository:
         """Call `report` with the location before waiting for the answer to a query, and with "" after it."""
         self._on_query = report
 
-    def on_unlocked_read(self, report: Callable[[str], None]) -> None:
-        """Call `report` with the reason when a reader stops waiting, and goes on without its lock."""
-        self._on_unlocked_read = report
+    def on_warning(self, warn: Callable[[str, str], None]) -> None:
+        """Call `warn` when a reader goes on without its lock, or a listing without an unreadable snapshot."""
+        self.warn = warn
 
     @property
     def _for_small_files(self) -> Launcher:
@@ -208,9 +211,12 @@ class ResticRepository:
         with contextlib.closing(query):
             self._on_query(self._where)
             try:
-                return query.answer()
+                answer = query.answer()
             finally:
                 self._on_query("")
+            if isinstance(query, Query) and query.skipped_snapshots:
+                self._unreadable = query.skipped_snapshots
+            return answer
 
     def open(self) -> RepositoryInfo:
         """Check that the repository exists and the password is correct."""
@@ -304,6 +310,11 @@ class ResticRepository:
                 hint=Hint("check restic's version: ", Suggestion("doctor")),
                 code="restic.answer",
             ) from error
+        if self._unreadable:
+            ids = some_of([snapshot_id[:8] for snapshot_id in self._unreadable])
+            text = f"restic cannot read snapshot {ids}, which may be the newest backup of a cluster"
+            self.warn("repository.damaged", f"{text}: run `hasteward check`")
+            self._unreadable = ()
         if self._witness and self._id and snapshots:
             self._witness.keep(self._id, snapshots)
         self._was_empty = not snapshots
@@ -418,7 +429,8 @@ class ResticRepository:
                 self._must_wait = False
                 self.close()  # A prefetched listing may name backups that were pruned meanwhile.
             elif lock.obstacle and not has_given_up:
-                self._on_unlocked_read(lock.obstacle.message)
+                text = "going on without a lock, so a prune can make this run fail"
+                self.warn("repository.unlocked", f"{text}: {lock.obstacle.message}")
             return lock.is_held
 
         try:

@@ -21,7 +21,7 @@ from hasteward_restic.repository import ResticRepository
 
 
 @pytest.mark.usefixtures("clean_environment")
-def test_an_unchanged_directory_is_not_opened_and_every_change_is_seen(
+def test_an_unchanged_directory_is_not_listed_again_and_every_change_is_seen(
     repository: ResticRepository,
     location: Path,
     cheap_repository: Callable[[Path, str], Path],
@@ -43,7 +43,8 @@ def test_an_unchanged_directory_is_not_opened_and_every_change_is_seen(
     assert read("wrong")["repositories"][0]["state"] == "unread"
     first = read()
     assert [one["reason"] for one in first["clusters"]] == ["none of its snapshots is proven"]
-    assert read("not asked for") == first
+    assert read("wrong")["repositories"][0]["state"] == "unread"
+    assert read() == first
 
     (cached,) = (tmp_path / "home" / ".cache" / "hasteward" / "listings").iterdir()
     assert cached.stat().st_mode & 0o777 == 0o600
@@ -111,3 +112,32 @@ def test_of_many_snapshots_only_the_added_ones_are_listed_and_any_other_change_l
     assert read() == ("bcdef", [])
     save("g")
     assert read() == ("bcdefg", [])
+
+
+@pytest.mark.usefixtures("clean_environment")
+def test_neither_a_changed_password_file_nor_an_unreadable_snapshot_goes_unnoticed(
+    repository: ResticRepository, location: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    password = tmp_path / "password"
+
+    def answer(*command: str) -> Any:
+        flags = ["--backups-path", str(location), "--restic-password-file", str(password)]
+        main([*command, *flags, "--output", "json"])
+        return json.loads(capsys.readouterr().out)
+
+    def state() -> str:
+        return str(answer("get", "status", "--fleet")["data"]["fleet"]["repositories"][0]["state"])
+
+    with repository.save("shop/pg/dump", TAGS, datetime.now(UTC), stall_seconds=60) as stream:
+        stream.write(b"rows")
+        saved = stream.commit().snapshot_id
+    password.write_text(PASSWORD)
+    assert state() == "ready"
+    password.write_text("wrong")
+    assert state() == "unread"
+
+    password.write_text(PASSWORD)
+    (location / "snapshots" / ("0" * 64)).write_bytes((location / "snapshots" / saved).read_bytes()[::-1])
+    assert state() == "damaged"
+    warnings = {warning["code"]: warning["message"] for warning in answer("get", "backups")["warnings"]}
+    assert warnings["repository.damaged"].startswith("restic cannot read snapshot 00000000, ")

@@ -318,6 +318,8 @@ def _describe_repository(contents: RepositoryContents, now: datetime) -> _Reposi
     if damage := known_damage(contents.snapshots):
         why = next(fact.text for fact in facts if isinstance(fact, Damaged))
         data = replace(data, state=RepositoryState.DAMAGED, reason=why, damage_found=damage.found)
+    elif contents.unreadable:
+        data = replace(data, state=RepositoryState.DAMAGED, reason=contents.unreadable)
     elif not contents.backups:
         data = replace(data, state=RepositoryState.EMPTY, reason="no backup has arrived")
         empty = Obstacle(
