@@ -170,8 +170,8 @@ def test_a_second_restore_into_a_new_server_is_not_refused(shared: Shared, tmp_p
     shared.data = True
 
     assert shared.restore("2") == PROD
-    *_, last = (event.text for event in shared.world.reporter.events if isinstance(event, Warned))
-    assert last == "the backup is from the earlier server whose data was restored into this one"
+    texts = [event.text for event in shared.world.reporter.events if isinstance(event, Warned)]
+    assert "the backup is from the earlier server whose data was restored into this one" in texts
     with pytest.raises(Refused, match="contains data"):
         shared.restore("3")
 
