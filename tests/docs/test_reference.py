@@ -35,7 +35,7 @@ def test_the_reference_is_current() -> None:
     [
         "get file nothing",
         "get runs --config /nowhere.toml",
-        "export -e standalone -c db -n shop --backups-path /nowhere --at never",
+        "recover --backups-path /nowhere --to never",
         "triage -e nothing -c db -n shop",
     ],
 )
