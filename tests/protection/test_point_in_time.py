@@ -43,7 +43,7 @@ def test_a_binary_log_counts_only_for_those_who_ask(host: Host) -> None:
     assert host.subjects == [LOST, "site: recovery OK again"]
 
     wiki.server.stop()
-    assert status(host)[:2] == (5, ["recovery.unread"])
+    assert status(host)[:2] == (20, ["server.down"])
 
 
 def test_a_backup_with_binlog_lock_has_a_gap_while_it_gives_no_position(host: Host) -> None:

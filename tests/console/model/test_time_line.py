@@ -91,3 +91,25 @@ def test_without_a_status_the_time_between_the_intact_backups_is_unknown() -> No
         (Period("unknown", at(3), at(4), "no answer"),),
     )
     assert picture(only_backups([], "no answer", at(4))) is None
+
+
+def test_every_length_has_at_least_two_labels_and_at_most_five() -> None:
+    lengths = [1.07**power / 86400 for power in range(300)]
+
+    counts = {
+        len(drawn(recoverable([0.3], period("hole", 0.3, 0.3 + days)), "All").ticks) for days in lengths
+    }
+
+    assert counts <= {2, 3, 4, 5}
+
+
+def test_a_backup_that_has_failed_its_test_is_drawn_but_not_offered_as_the_nearest() -> None:
+    listed = [Backup(state, at(day), 1, state, "") for day, state in ((3, "proven"), (2, "differs"))]
+
+    known = only_backups(listed, "no answer", at(4))
+
+    assert [(pin.mark.id, pin.mark.failed) for pin in drawn(known).pins] == [
+        ("differs", True),
+        ("proven", False),
+    ]
+    assert (known.earliest, known.nearest(at(2.5))[0]) == (at(3), None)

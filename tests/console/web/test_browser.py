@@ -11,6 +11,7 @@ import shutil
 import subprocess
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
@@ -330,18 +331,11 @@ def test_a_backup_of_another_cluster_is_restored_under_a_new_name(page: Page, fl
 def test_clicks_verify_a_backup_and_repair_a_member_that_has_lost_its_files(
     page: Page, fleet: demo.Fleet
 ) -> None:
-    def lose() -> None:
-        fleet.shop.operator_idle()
-        fleet.shop.stop("shop-2")
-        fleet.shop.chaos.lose("shop-2", "./")
-        fleet.shop.start("shop-2")
-        fleet.shop.operator_up()
-
     page.goto("/cluster?name=shop")
     page.get_by_role("button", name="Verify").first.click()
     with ThreadPoolExecutor(1) as pool:
         carry_out(page)
-        pool.submit(lose).result()
+        pool.submit(demo.lose_a_replica, fleet.shop).result()
     expect(page.locator(".result")).to_contain_text("Verified")
 
     page.get_by_role("link", name="Show the cluster").click()
@@ -353,21 +347,44 @@ def test_clicks_verify_a_backup_and_repair_a_member_that_has_lost_its_files(
     expect(page.locator("#health .facts")).to_contain_text("Healthy")
 
 
+def paste(fleet: demo.Fleet, command: str) -> None:
+    """Run a command in a shell that has the demo's variables, and agree to its plan."""
+    environment = without_settings(**fleet.environment)
+    subprocess.run(["sh", "-c", f"{command} --yes"], env=environment, check=True)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("choice", ["-i 2 --force", "--promote 2 --force"])
+def test_every_cluster_of_the_demo_is_repaired_by_what_its_page_offers(
+    fleet: demo.Fleet, choice: str
+) -> None:
+    demo.lose_a_replica(fleet.shop)
+    with browsing(fleet) as page:
+        expect(page.get_by_role("heading", level=1)).to_have_text("3 of 3 clusters need attention")
+
+        page.goto("/cluster?name=billing")
+        settled(page)
+        assert page.get_by_role("button", name="Plan a repair").count() == 0
+        paste(fleet, page.locator(".findings .command code", has_text=choice).first.inner_text())
+
+        page.goto("/cluster?name=shop")
+        page.get_by_role("button", name="Plan a repair").click()
+        carry_out(page, "shop")
+        steps = page.locator("#log span").all_inner_texts()
+        assert [step for step, following in pairwise(steps) if step == following] == []
+
+        for cluster in ("wiki", "shop", "billing"):  # each is overdue
+            page.goto(f"/cluster?name={cluster}")
+            page.get_by_role("button", name="Back up now").click()
+            carry_out(page)
+        page.goto("/")
+        expect(page.get_by_role("heading", level=1)).to_have_text("No cluster needs attention")
+
+
 def give_up_a_branch(fleet: demo.Fleet) -> None:
     writes = "INSERT INTO customers VALUES (9000, 'Ann'); UPDATE orders SET total = 0 WHERE id = 1"
     fleet.billing.psql("pg-2", writes, "app")
-    argv = ["hasteward", "repair", "-c", "billing", "-i", "2", "--force", "--yes", "--output", "jsonl"]
-    environment = without_settings(**fleet.environment)
-    with subprocess.Popen(argv, env=environment, stdout=subprocess.PIPE, text=True) as repair:
-        assert repair.stdout
-        # before the capture, the operator would rewind the member by itself
-        for line in repair.stdout:
-            if json.loads(line).get("phase") == "capture":
-                break
-        fleet.billing.chaos.heal()
-        fleet.billing.operator_up()
-        output = repair.stdout.read()
-    assert repair.returncode == 0, output
+    paste(fleet, "hasteward repair -c billing -i 2 --force")
 
 
 @pytest.mark.long

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hasteward import HostRef
-from hasteward_sql.login import connection_hint
+from hasteward_sql.login import connection_hint, is_no_server
 
 
 @pytest.mark.parametrize(
@@ -39,3 +39,11 @@ def test_a_pasted_via_with_a_hidden_password_is_recognized() -> None:
     hint = connection_hint('FATAL: password authentication failed for user "app"', pasted, given=False)
 
     assert hint == "printed commands hide the password in --via; replace *** by it"
+
+
+def test_a_server_that_refuses_the_login_is_not_down() -> None:
+    refused = 'connection to server at "::1", port 5432 failed: Connection refused'
+
+    assert is_no_server(refused)
+    assert not is_no_server(f'{refused} connection to server at "127.0.0.1" failed: no password supplied')
+    assert not is_no_server("ERROR 1045 (28000): Access denied for user 'backup'")

@@ -19,6 +19,8 @@ from hasteward_console.model.overview import (
 )
 from hasteward_console.model.problem import Problem
 
+_NO_TIMER = frozenset({"timer.dead", "timer.missing", "timer.not_found"})
+
 
 def reasons_in(status: hw.Json, common: Sequence[str]) -> list[Reason]:
     """Return the status's reasons for attention. The `common` flags are added to their next commands."""
@@ -49,6 +51,12 @@ def uncovered_in(status: hw.Json, common: Sequence[str]) -> list[Uncovered]:
 def without_archive(status: hw.Json) -> set[str]:
     """Return the full names of the clusters that have no WAL archive or binary log, and need none."""
     return {full_name(note["cluster"]) for note in status["notes"] if note["code"] == "recovery.off"}
+
+
+def timer_problem(status: hw.Json) -> str:
+    """Return in a few words why nothing may start this machine's jobs; "" if something does."""
+    rows = (*status["reasons"], *status["machineNotes"])
+    return next((str(row["summary"]) for row in rows if row["code"] in _NO_TIMER), "")
 
 
 def with_common_flags(command: str, common: Sequence[str]) -> str:
@@ -89,9 +97,15 @@ def protection_by_policy(policy: hw.Json | None, reasons: Sequence[Reason]) -> P
         state = "missing"
         why = "no backup has been made yet"
     verified = parse_time(policy["lastVerified"])
-    native = parse_time(policy.get("lastNativeVerified"))
     return Protection(
-        state, why, proven, verified, due=parse_time(policy["nextRun"]), last_native_verified=native
+        state,
+        why,
+        proven,
+        verified,
+        due=parse_time(policy["nextRun"]),
+        last_native_verified=parse_time(policy.get("lastNativeVerified")),
+        last_tested=verified,
+        unstarted="" if policy["managed"] else "no operator has taken it over",
     )
 
 

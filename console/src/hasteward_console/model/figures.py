@@ -110,11 +110,12 @@ class SizeChange(NamedTuple):
 def size_changes(diff: hw.Json, losses: Sequence[Loss]) -> list[SizeChange]:
     """Return the `losses` that alerts name, and then the largest other changes in an answer of ``diff``.
 
-    A loss keeps the alert's figures, which measure rows: on disk, a table whose rows were deleted may grow.
+    All are sizes in the backups, because on disk, a table whose rows were deleted may grow.
     """
     changes = [SizeChange(loss.place, (loss.size or 0) - loss.entry["size"], is_loss=True) for loss in losses]
-    for row in diff["tables"] or diff["sections"]:
-        place = tuple(filter(None, (row["database"], row["name"])))
+    for row in diff["saved"]:
+        is_path = row["name"].startswith(f"{row['database']}/")
+        place = (row["name"],) if is_path else tuple(filter(None, (row["database"], row["name"])))
         if not any(place[: len(loss.place)] == loss.place for loss in losses):
             changes.append(SizeChange(place, (row["after"] or 0) - (row["before"] or 0)))
     return changes[:_MAX_CHANGES]
@@ -126,7 +127,7 @@ def comparable_backups(backups: Sequence[Backup]) -> list[Backup]:
     Whole backups, which have no note, are preferred. Recovered snapshots are left out.
     """
     sized = [backup for backup in backups if not backup.expires and backup.size is not None]
-    proven = [backup for backup in sized if backup.state in {"proven", "verified"}]
+    proven = [backup for backup in sized if backup.state in {"proven", "verified", "suspect"}]
     candidates = [backup for backup in proven if not backup.note] or proven
     if not candidates:
         return []

@@ -54,8 +54,8 @@ class Uncovered(hw.Result):
 
 @dataclass(frozen=True, slots=True)
 class Health(hw.Result):
-    """`state` is that of ``get status``; pending before the first triage, or elsewhere if the cluster is not
-    reachable. `time` is that of the triage.
+    """`state` is that of ``get status``; pending before the first triage, elsewhere if the cluster is not
+    reachable, or down if a server without a triage does not answer. `time` is that of the triage.
     """
 
     state: str = "pending"
@@ -65,8 +65,8 @@ class Health(hw.Result):
 
 @dataclass(frozen=True, slots=True)
 class Backup(hw.Result):
-    """A backup. `state` is verified, proven, unproven, differs or damaged. `note` says what is special
-    about it, and `gaps` are those of ``get backups``. Only a recovered snapshot `expires`.
+    """A backup. `state` is verified, proven, unproven, suspect, differs, rejected or damaged. `note` says
+    what is special about it, and `gaps` are those of ``get backups``. Only a recovered snapshot `expires`.
     """
 
     id: str
@@ -109,6 +109,9 @@ class Protection(hw.Result):
     `days` are the last 30 days in UTC, oldest first: damaged, differs, verified, proven, none or unknown.
     The saved logs have every commit before `logsUntil`, and the newest are in `logsRepository`, if known.
     `possibleLoss` is that of ``get status``, or null if that has not judged the cluster.
+
+    `lastVerified` is the time of the newest backup that has passed a restore test. `lastTested` is when the
+    last test ran, and `lastVerdict` its result, if known. `unstarted` says why the `due` run may not start.
     """
 
     state: str = "pending"
@@ -122,6 +125,9 @@ class Protection(hw.Result):
     logs_until: datetime | None = None
     logs_repository: str = ""
     possible_loss: PossibleLoss | None = None
+    last_tested: datetime | None = None
+    last_verdict: str = ""
+    unstarted: str = ""
 
     @property
     def first_repository(self) -> str:
@@ -288,6 +294,8 @@ def protection(rows: Sequence[hw.Json]) -> Protection:
     rows = sorted(rows, key=_freshness, reverse=True)
     logged = [row for row in rows if row.get("logsUntil")]
     newest_logs = max(logged, key=lambda row: datetime.fromisoformat(row["logsUntil"]), default={})
+    tested = [row for row in rows if row.get("lastTested")]
+    last_test = max(tested, key=lambda row: datetime.fromisoformat(row["lastTested"]), default={})
     return Protection(
         state=worst["state"],
         reason=worst["reason"],
@@ -298,6 +306,8 @@ def protection(rows: Sequence[hw.Json]) -> Protection:
         repositories=tuple(dict.fromkeys(row["repository"] for row in rows if row["repository"])),
         logs_until=parse_time(newest_logs.get("logsUntil")),
         logs_repository=newest_logs.get("repository", ""),
+        last_tested=parse_time(last_test.get("lastTested")),
+        last_verdict=last_test.get("lastVerdict", ""),
     )
 
 
@@ -381,7 +391,9 @@ def _backup_state(row: hw.Json) -> str:
         return "rejected"
     if row["verdict"] in {"verified", "differs"}:
         return str(row["verdict"])
-    return "proven" if row["proven"] else "unproven"
+    if not row["proven"]:
+        return "unproven"
+    return "suspect" if row["suspect"] else "proven"
 
 
 def _backup_note(row: hw.Json) -> str:

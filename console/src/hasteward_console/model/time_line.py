@@ -15,13 +15,22 @@ _MINUTE, _HOUR, _DAY = timedelta(minutes=1), timedelta(hours=1), timedelta(days=
 SPANS = {"1 hour": _HOUR, "24 hours": _DAY, "7 days": 7 * _DAY, "30 days": 30 * _DAY}
 ALL = "All"
 _TICK_STEPS = (
-    *(timedelta(seconds=count) for count in (5, 15, 30)),
-    *(count * _MINUTE for count in (1, 2, 5, 15, 30)),
+    *(timedelta(seconds=count) for count in (2, 5, 10, 15, 30)),
+    *(count * _MINUTE for count in (1, 2, 5, 10, 15, 30)),
     *(count * _HOUR for count in (1, 2, 3, 6, 12)),
     *(count * _DAY for count in (1, 2, 4, 7, 14, 30, 60, 120, 240, 480, 960)),
 )
 #: as many as a phone has room for
 _MAX_TICKS = 5
+_SHORTEST_AXIS = timedelta(seconds=10)
+#: the states of a listed backup that are drawn, each with what there is to say against it
+_WARNINGS = {
+    "proven": "",
+    "verified": "",
+    "suspect": "it may need damaged data",
+    "differs": "it has failed its restore test",
+    "rejected": "the database's own check has rejected it",
+}
 #: Widths are percentages of the picture. A short break must still be seen, and hit by a finger.
 _MIN_WIDTH = {"break": 2.5, "saved": 1.5, "server": 1.5, "hole": 0.0, "unknown": 0.0}
 _MARK_DISTANCE = 1.5
@@ -54,13 +63,15 @@ class Period:
 
 @dataclass(frozen=True, slots=True)
 class Mark:
-    """A backup that can be restored."""
+    """A backup that a restore accepts, perhaps with a `warning`. It has `failed` if a fault was found."""
 
     id: str
     time: datetime
     repository: str
     verified: bool
     origin: str = ""
+    warning: str = ""
+    failed: bool = False
 
 
 class Choice(NamedTuple):
@@ -81,7 +92,7 @@ class Recoverable:
 
     def nearest(self, time: datetime) -> tuple[Choice | None, Choice | None]:
         """Return the last recoverable moment up to `time`, and the first one after it."""
-        choices = [Choice(mark.time, mark) for mark in self.backups]
+        choices = [Choice(mark.time, mark) for mark in self.backups if not mark.failed]
         for period in self.periods:
             if period.has_logs:
                 choices.append(Choice(min(max(time, period.since), period.until), period))
@@ -124,14 +135,22 @@ def recoverable_in(status: hw.Json, cluster: Cluster) -> Recoverable | None:
 def only_backups(backups: Sequence[Backup], why: str, now: datetime) -> Recoverable:
     """Return the listed `backups`, with `why` nothing is known of the time between them."""
     marks = [
-        Mark(backup.id, backup.time, backup.repository, backup.state == "verified")
+        Mark(
+            backup.id,
+            backup.time,
+            backup.repository,
+            verified=backup.state == "verified",
+            warning=_WARNINGS[backup.state],
+            failed=backup.state in {"differs", "rejected"},
+        )
         for backup in reversed(backups)
-        if backup.state in {"proven", "verified"} and not backup.expires
+        if backup.state in _WARNINGS and not backup.expires
     ]
     if not marks:
         return Recoverable(None, (), ())
-    earliest = marks[0].time
-    return Recoverable(earliest, tuple(marks), (Period("unknown", earliest, max(earliest, now), why),))
+    first = marks[0].time
+    earliest = next((mark.time for mark in marks if not mark.failed), None)
+    return Recoverable(earliest, tuple(marks), (Period("unknown", first, max(first, now), why),))
 
 
 class Bar(NamedTuple):
@@ -162,7 +181,10 @@ class Tick(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Picture:
-    """The time line over `span`, one of `spans`. `crowded` counts the backups for which it has no room."""
+    """The time line over `span`, one of `spans`. `crowded` counts the backups for which it has no room.
+
+    Its axis begins at `since`, and is that many `seconds` long.
+    """
 
     span: str
     spans: tuple[str, ...]
@@ -171,6 +193,8 @@ class Picture:
     pins: tuple[Pin, ...]
     crowded: int
     ticks: tuple[Tick, ...]
+    since: datetime
+    seconds: float
 
 
 class _Axis(NamedTuple):
@@ -182,12 +206,13 @@ class _Axis(NamedTuple):
 
 
 def picture(recoverable: Recoverable, span: str = "") -> Picture | None:
-    """Return the picture, or None if nothing can be recovered. An unknown `span` means the default."""
-    earliest = recoverable.earliest
-    if earliest is None:
+    """Return the picture, or None if there is nothing to restore. An unknown `span` means the default."""
+    starts = [time for time in (recoverable.earliest, *(mark.time for mark in recoverable.backups)) if time]
+    if not starts:
         return None
     times = [*(period.until for period in recoverable.periods), *(mark.time for mark in recoverable.backups)]
-    until = max(*times, earliest + timedelta(seconds=1))
+    until = max(*times, *starts)
+    earliest = min(*starts, until - _SHORTEST_AXIS)
     spans = (*(name for name, length in SPANS.items() if length < until - earliest), ALL)
     if span not in spans:
         # Years of monthly backups would leave no room for the logs of the last week.
@@ -199,7 +224,8 @@ def picture(recoverable: Recoverable, span: str = "") -> Picture | None:
     marks = [mark for mark in recoverable.backups if mark.time >= axis.since]
     pins = _pins(marks, axis)
     lanes = 1 + max((bar.lane or 0 for bar in bars), default=0)
-    return Picture(span, spans, bars, lanes, pins, len(marks) - len(pins), tuple(_ticks(axis)))
+    seconds = (axis.until - axis.since).total_seconds()
+    return Picture(span, spans, bars, lanes, pins, len(marks) - len(pins), _ticks(axis), axis.since, seconds)
 
 
 def _bars(periods: Sequence[Period], axis: _Axis) -> tuple[Bar, ...]:
@@ -248,10 +274,17 @@ def _pins(marks: Sequence[Mark], axis: _Axis) -> tuple[Pin, ...]:
     )
 
 
-def _ticks(axis: _Axis) -> Iterator[Tick]:
-    """Yield round times, except those whose labels would stick out at an end."""
+def _ticks(axis: _Axis) -> tuple[Tick, ...]:
+    """Return as many round times as there is room for."""
     length = axis.until - axis.since
-    step = next((step for step in _TICK_STEPS if length / step <= _MAX_TICKS), length / _MAX_TICKS)
+    # The ends have no label, so one more step than labels may fit.
+    steps = [step for step in _TICK_STEPS if length / step <= _MAX_TICKS + 1]
+    choices = (tuple(_ticks_every(step, axis)) for step in (*steps, length / _MAX_TICKS))
+    return next(ticks for ticks in choices if len(ticks) <= _MAX_TICKS)
+
+
+def _ticks_every(step: timedelta, axis: _Axis) -> Iterator[Tick]:
+    """Yield the multiples of `step`, except those whose labels would stick out at an end."""
     form = "clock" if step < _MINUTE else "hour" if step < _DAY else "day"
     time = axis.since - (axis.since - datetime.fromtimestamp(0, UTC)) % step
     while (time := time + step) < axis.until:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import math
 from abc import ABC, abstractmethod
 from collections.abc import Iterable
 from dataclasses import dataclass, field
@@ -21,6 +22,8 @@ SURVEY_TIMEOUT = 1800.0
 #: how many recent runs a page may list, and how many of them are watched for their end
 RUNS_SEARCHED = 300
 _RUNS_WATCHED = 50
+#: The overview is out of date after this many of its intervals, and these seconds for reading it.
+_MISSED_REFRESHES, _READING_SECONDS = 3, 30.0
 #: Their runs change nothing. The pages start `diff` themselves, and would refresh for ever.
 _READING_COMMANDS = frozenset({"diff", "export"})
 
@@ -87,16 +90,36 @@ class Site(ABC):
         self.outdated: set[str] = set()
         #: whether a run has ended since the overview was read
         self.behind = False
+        #: why the last ``get status`` has failed, if it has
+        self._status_problem: Problem | None = None
         #: rises whenever an open page may have become outdated
-        self.edition = 0
+        self._changes = 0
+        self._refresh_seconds = math.inf
         #: the full names of the clusters whose point-in-time recovery is not set up
         self._without_archive: set[str] = set()
         self._changed = asyncio.Event()
         #: the id and start of each run that is known to have ended
         self._ended_runs: set[tuple[str, datetime]] = set()
 
+    @property
+    def out_of_touch(self) -> str:
+        """Why the overview's figures cannot be taken for the present; "" if they can."""
+        if self._status_problem:
+            return f"its last reading has failed: {self._status_problem.message}"
+        time = self.overview.time
+        longest = _MISSED_REFRESHES * self._refresh_seconds + _READING_SECONDS
+        if time and (datetime.now(UTC) - time).total_seconds() > longest:
+            return "a repository or a server is slow to answer"
+        return ""
+
+    @property
+    def edition(self) -> str:
+        """A text that changes whenever an open page may have become outdated."""
+        return f"{self._changes}-stale" if self.out_of_touch else str(self._changes)
+
     async def watch(self, every: float) -> None:
         """Refresh the whole overview each `every` seconds, and in between whenever something has changed."""
+        self._refresh_seconds = every
         # The first survey includes what these runs have done.
         self._ended_runs |= _ended(await self._listed_runs(RUNS_SEARCHED))
         async with asyncio.TaskGroup() as group:
@@ -119,7 +142,7 @@ class Site(ABC):
         clock = asyncio.get_running_loop().time
         while True:
             await self.survey(whole=True)
-            self.edition += 1
+            self._changes += 1
             with contextlib.suppress(TimeoutError):
                 due = clock() + every
                 while True:
@@ -127,7 +150,7 @@ class Site(ABC):
                     self._changed.clear()
                     await self.survey(whole=bool(self.outdated))
                     self.behind = self._changed.is_set()
-                    self.edition += 1
+                    self._changes += 1
 
     def notice(self, runs: Iterable[hw.RunRecord]) -> None:
         """Refresh if one of these runs has newly ended.
@@ -143,7 +166,7 @@ class Site(ABC):
         """Drop the cached answers and trigger a refresh of the overview, because a run has ended."""
         self.processes.forget()
         self.behind = True
-        self.edition += 1
+        self._changes += 1
         self._changed.set()
 
     def cluster(self, key: str) -> Cluster:

@@ -93,6 +93,7 @@ class LocalSite(Site):
         self._backed_up: dict[str, tuple[hw.Json, Protection]] = {}
         self._reasons: list[Reason] = []
         self._fleet_reasons: list[Reason] = []
+        self._timer_problem = ""
         self._uncovered: list[Uncovered] = []
         self._repositories: tuple[Repository, ...] = ()
         #: the jobs by the full name of their cluster; jobs for a whole repository are under ""
@@ -161,7 +162,13 @@ class LocalSite(Site):
             other_namespaces = {request.cluster.namespace for request in self._named.values()} - {
                 own_namespace
             }
-        status = answer.data or {"clusters": [], "reasons": [], "uncovered": [], "notes": []}
+        status = answer.data or {
+            "clusters": [],
+            "reasons": [],
+            "uncovered": [],
+            "notes": [],
+            "machineNotes": [],
+        }
         problem = answer.problem
         if problem and problem.code in {"kubeconfig.missing", "kubernetes.no_client"}:
             problem = None
@@ -191,6 +198,8 @@ class LocalSite(Site):
             reasons += [old for old in self._reasons if old.cluster not in read and old not in reasons]
         self._status_rows = self._status_rows | rows if answer.problem else rows
         self._reasons = reasons
+        self._status_problem = answer.problem
+        self._timer_problem = assessment.timer_problem(answer.data)
         self._uncovered = assessment.uncovered_in(answer.data, common)
         self._readings["status"] = answer.time, [answer.problem] if answer.problem else []
         if triage:
@@ -311,6 +320,8 @@ class LocalSite(Site):
             # a cluster with the same name on another host has the same backups, but not the same health
             own_reasons = tuple(reason for reason in own_reasons if not reason.of_health)
         row = self._status_rows.get(key, {})
+        if row.get("down"):
+            health = Health("down", row["down"])
         protection = self._protection(key, name, own_reasons)
         options = self._named[key].options if key in self._named else {}
         plugins = self._inputs.execution.plugins
@@ -358,8 +369,14 @@ class LocalSite(Site):
         # `get status` also knows of the runs that had nothing to save
         logs_until = parse_time(row.get("logsUntil")) or protection.logs_until
         loss = overview.possible_loss(row)
+        unstarted = promised.unstarted if promised else ""
         return replace(
-            protection, due=due, last_native_verified=native, logs_until=logs_until, possible_loss=loss
+            protection,
+            due=due,
+            unstarted=self._timer_problem if name in self._jobs else unstarted,
+            last_native_verified=native,
+            logs_until=logs_until,
+            possible_loss=loss,
         )
 
     def _unprotected(self, key: str) -> Protection:
@@ -426,7 +443,7 @@ class LocalSite(Site):
 
         If the result contradicts the overview, the overview is read again.
         """
-        if not cluster.reachable or cluster.health.state == "untriaged":
+        if not cluster.reachable or cluster.health.state in {"untriaged", "down"}:
             return Answer("", datetime.now(UTC))
         answer = self.peek(self.words("triage", cluster))
         if answer is None:

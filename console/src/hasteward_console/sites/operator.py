@@ -63,6 +63,7 @@ class PublishedSite(Site):
             *(self.processes.ask(words, SURVEY_TIMEOUT) for words in self.surveys)
         )
         problems = [answer.problem for answer in (status, stores) if answer.problem]
+        self._status_problem = status.problem
         if status.problem:
             # the old figures stay, with their old time
             time = self.overview.time or status.time
@@ -337,6 +338,8 @@ def _output_lines(record: hw.RunRecord, body: hw.Json) -> list[hw.Json]:
         errors += [{"code": code, "message": message, "hint": ""} for code in codes]
     if "lastCommit" in status:
         data["recovery"] = {key: status.get(key) for key in ("lastCommit", "lastCommitPosition", "expires")}
+    if kind == "undo":
+        data["run"] = body["spec"]["undo"]
     data["undo"] = record.state == "done" and bool(status.get("run"))
     return [*lines, {"type": "result", "runId": status.get("run", ""), "errors": errors, "data": data}]
 

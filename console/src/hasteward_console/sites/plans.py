@@ -200,7 +200,7 @@ class Plans:
         """
         async with self._starting:
             wanted = self.get(plan, user).name_to_type
-            if wanted and name != wanted:
+            if wanted and name.strip() != wanted.strip():
                 message = f"to confirm this plan, type the cluster's name: {wanted}"
                 raise refused("console.name", message)
             if len(self._running) >= MAX_RUNS:

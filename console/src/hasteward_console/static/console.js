@@ -2,9 +2,14 @@
 "use strict";
 
 const byId = (id) => document.getElementById(id);
-const allParts = () => [...document.querySelectorAll("main > [id]")];
+const allParts = () => [...document.querySelectorAll("main > [id]:not([data-own])")];
 const editionOf = (page) => page.querySelector("[data-edition]")?.dataset.edition;
+const PATIENCE_SECONDS = 10;
 let renewal;
+let lastContact = new Date();
+let isPolling = false;
+// A slow answer must not replace a newer one.
+let [lastRequest, lastShown] = [0, 0];
 const ZONE = new Intl.DateTimeFormat(undefined, { timeZoneName: "short" });
 
 // The printed address has the token behind "#", which is sent to no server and so is in no log.
@@ -21,7 +26,7 @@ function logIn() {
 function renewLater() {
   clearTimeout(renewal);
   const parts = allParts();
-  const waiting = parts.filter((part) => part.querySelector("[data-waiting]"));
+  const waiting = parts.filter((part) => "waiting" in part.dataset || part.querySelector("[data-waiting]"));
   const live = parts.filter((part) => "live" in part.dataset);
   if (waiting.length + live.length === 0) return;
   const following = parts.filter((part) => "follows" in part.dataset);
@@ -29,30 +34,93 @@ function renewLater() {
   renewal = setTimeout(() => renew(new Set([...waiting, ...live, ...following])).finally(renewLater), 1000 * seconds);
 }
 
-// The edition rises when a run has ended anywhere, or the figures were read again.
+// Ask the console. Without an answer in time, the page says that it is out of touch.
+async function read(address) {
+  try {
+    const answer = await fetch(address, { signal: AbortSignal.timeout(1000 * PATIENCE_SECONDS) });
+    if (answer.status === 401) location.reload();
+    if (!answer.ok) throw new Error(answer.statusText);
+    return await answer.text();
+  } catch {
+    byId("offline").querySelector("time").textContent = localTime(lastContact, "second");
+    byId("offline").hidden = false;
+    return null;
+  }
+}
+
+// The edition changes when a run has ended anywhere, or the figures were read again.
 async function renewIfOutdated() {
-  if (document.hidden || !editionOf(document)) return;
-  const answer = await fetch("/edition").catch(() => null);
-  if (!answer?.ok || (await answer.text()) === editionOf(document)) return;
-  await renew(allParts()).finally(renewLater);
+  if (document.hidden || !editionOf(document) || isPolling) return;
+  isPolling = true;
+  try {
+    const edition = await read("/edition");
+    if (edition === editionOf(document) && byId("offline").hidden) lastContact = new Date();
+    else if (edition !== null) await renew(allParts()).finally(renewLater);
+  } finally {
+    isPolling = false;
+  }
 }
 
 async function renew(parts) {
   if (document.hidden) return;
-  const answer = await fetch(location.href).catch(() => null);
-  if (answer?.status === 401) location.reload();
-  byId("offline").hidden = Boolean(answer?.ok);
-  if (!answer?.ok) return;
-  const page = new DOMParser().parseFromString(await answer.text(), "text/html");
+  const request = ++lastRequest;
+  const text = await read(location.href);
+  if (text === null || request < lastShown) return;
+  lastShown = request;
+  const page = new DOMParser().parseFromString(text, "text/html");
   localize(page);
-  if (editionOf(page) !== editionOf(document)) parts = allParts();
   // all parts or none, so that the page never gives the time of figures that it does not show
-  const typing = [...parts].some((part) => part.contains(document.activeElement));
-  if (typing || !getSelection().isCollapsed) return;
+  if (editionOf(page) !== editionOf(document) || !byId("offline").hidden) parts = allParts();
+  const pointed = document.activeElement.closest(".time-line a");
+  const second = pointed?.dataset.at;
   for (const part of parts) {
     const fresh = page.getElementById(part.id);
-    if (fresh && !fresh.isEqualNode(part)) part.replaceWith(fresh);
+    if (fresh) patch(part, fresh);
   }
+  if (pointed?.isConnected) pointAt(pointed, second);
+  byId("offline").hidden = true;
+  lastContact = new Date();
+}
+
+// Whether the user types in this node, or has focused or selected some of it.
+function isInUse(node) {
+  const selection = getSelection();
+  return node.contains(document.activeElement) || (!selection.isCollapsed && selection.containsNode(node, true));
+}
+
+// Nodes with the same key stand for the same thing, even if what they say about it differs.
+const keyOf = (node) => `${node.nodeName} ${node.id} ${node.dataset?.key ?? node.classList?.[0]}`;
+
+// Make `node` equal to `fresh` by changing only what differs. That keeps the focus, typed text and selections.
+function patch(node, fresh) {
+  if (node.isEqualNode(fresh)) return;
+  if (node.nodeType !== Node.ELEMENT_NODE) return void (node.data = fresh.data);
+  // what this script has written, and a form that is being sent
+  if (node.matches("[data-own], form:has([aria-disabled])")) return;
+  // A part that is in use is greyed while it is read again, instead of giving way to a placeholder.
+  const isEmptied = fresh.querySelector("[data-waiting]") && !node.querySelector("[data-waiting]");
+  if (node.matches("[data-slow]") && isEmptied && isInUse(node)) {
+    return void Object.assign(node.dataset, { held: "", waiting: "" });
+  }
+  for (const name of node.getAttributeNames()) if (!fresh.hasAttribute(name)) node.removeAttribute(name);
+  for (const { name, value } of fresh.attributes) if (node.getAttribute(name) !== value) node.setAttribute(name, value);
+  patchChildren(node, fresh);
+}
+
+function patchChildren(parent, fresh) {
+  const old = [...parent.childNodes];
+  for (const child of [...fresh.childNodes]) {
+    const index = old.findIndex((node) => keyOf(node) === keyOf(child));
+    const passed = old.slice(0, Math.max(index, 0));
+    // To move a node would take the focus from it, so the others go, and return where they belong.
+    if (index < 0 || passed.some(isInUse) || (index > 0 && child.nodeType === Node.TEXT_NODE)) {
+      parent.insertBefore(child, old[0] ?? null);
+      continue;
+    }
+    for (const node of old.splice(0, index)) node.remove();
+    patch(old.shift(), child);
+  }
+  for (const node of old) node.remove();
 }
 
 // A page that stays open must not go on saying "5 s ago".
@@ -62,7 +130,8 @@ function age() {
     const units = [["days", 86400, 2], ["h", 3600, 2], ["min", 60, 1], ["s", 1, 0]];
     const [unit, length] = units.find(([, length, least]) => Math.abs(seconds) >= least * length);
     const span = `${Math.floor(Math.abs(seconds) / length)} ${unit}`;
-    time.textContent = seconds < 0 ? `in ${span}` : `${span} ago`;
+    const text = seconds < 0 ? `in ${span}` : `${span} ago`;
+    if (time.textContent !== text) time.firstChild.data = text;
   }
 }
 
@@ -81,8 +150,21 @@ function localTime(date, form) {
   }[form]();
 }
 
+// A day's label stands where that day begins for the user.
+function moveToLocalMidnight(label) {
+  const midnight = new Date(`${label.dataset.time.slice(0, 10)}T00:00`);
+  const { since, seconds } = label.parentNode.dataset;
+  const x = (100 * (midnight / 1000 - since)) / seconds;
+  const line = label.previousElementSibling;
+  label.dataset.time = midnight.toISOString();
+  label.setAttribute("x", `${x.toFixed(2)}%`);
+  for (const end of ["x1", "x2"]) line.setAttribute(end, label.getAttribute("x"));
+  if (x < 2 || x > 98) for (const node of [line, label]) node.remove();
+}
+
 // The server writes UTC, which stays in the title.
 function localize(root) {
+  for (const label of root.querySelectorAll('.ticks [data-form="day"]')) moveToLocalMidnight(label);
   for (const time of root.querySelectorAll("[data-form]")) {
     const date = new Date(time.dateTime ?? time.dataset.time);
     time.textContent = localTime(date, time.dataset.form) + (time.dataset.rest ?? "");
@@ -103,7 +185,7 @@ function pointAt(link, second) {
     for (const end of ["x1", "x2"]) cursor.setAttribute(end, x + (width * (second - since)) / (until - since || 1));
   }
   const time = localTime(new Date(1000 * link.dataset.at), "second");
-  document.querySelector(".pointed").replaceChildren(`${link.dataset.says} `, Object.assign(document.createElement("b"), { textContent: time }));
+  document.querySelector(".pointed").replaceChildren(`${link.dataset.says} `, Object.assign(document.createElement("b"), { textContent: time }), link.dataset.rest ?? "");
 }
 
 // A finger does not hover, so the moment is also taken when it comes down.
@@ -132,6 +214,8 @@ function followKeys(event) {
 
 function show(line) {
   if (line.type === "progress" || line.type === "result") return;
+  // A step that ends in the words with which it began is shown once.
+  if (line.type === "step" && line.message === [...byId("log").querySelectorAll(".phase span")].at(-1)?.textContent) return;
   const row = byId("log").appendChild(document.createElement("li"));
   const texts = { time: "", b: line.phase ?? line.type, span: line.message ?? line.plan.title };
   for (const [tag, text] of Object.entries(texts)) row.appendChild(document.createElement(tag)).textContent = text;
@@ -146,8 +230,6 @@ function follow() {
   if (!address) return;
   const events = new EventSource(address);
   events.onmessage = (event) => show(JSON.parse(event.data));
-  events.onopen = () => (byId("offline").hidden = true);
-  events.onerror = () => (byId("offline").hidden = false);
   events.addEventListener("end", () => {
     events.close();
     location.reload();
@@ -184,6 +266,7 @@ document.addEventListener("pointermove", followPointer);
 document.addEventListener("pointerdown", followPointer);
 document.addEventListener("focusin", followFocus);
 document.addEventListener("keydown", followKeys);
+document.addEventListener("visibilitychange", renewIfOutdated);
 addEventListener("hashchange", logIn);
 setInterval(age, 15000);
 setInterval(renewIfOutdated, 3000);

@@ -12,7 +12,7 @@ from hasteward_console.model.problem import Denied, denial, unknown
 from hasteward_console.sites.base import Site
 from hasteward_console.sites.plans import Plans
 from hasteward_console.web.compare_form import compare_form
-from hasteward_console.web.rendering import form_fields, page, redirect
+from hasteward_console.web.rendering import form_fields, page, redirect, remember_cluster
 from hasteward_console.web.restore_form import restore_form
 
 _LIST_FIELDS = {"database", "gap"}
@@ -58,7 +58,7 @@ def _add_form_routes(routes: APIRouter, site: Site, declarations: Declarations) 
 
     @routes.get("/restore/nearest")
     async def nearest_moments(request: Request, source: str, at: str) -> Response:
-        cluster = site.cluster(source)
+        cluster = remember_cluster(request, site.cluster(source))
         time = hw.parse_moment(at, datetime.now(UTC), UTC, "at")
         values = {"recoverable": site.recoverable(cluster), "can_recover": "time" in site.recovers(cluster)}
         return page(request, "nearest", cluster=cluster, time=time, **values)
@@ -85,6 +85,8 @@ def _add_plan_routes(routes: APIRouter, site: Site, plans: Plans, declarations: 
             raise unknown("command", command)
         values = {name: [text] if name in _LIST_FIELDS else text for name, text in fields.items()}
         try:
+            if "cluster" in fields:
+                remember_cluster(request, site.cluster(fields["cluster"]))
             validated = declarations.requests[command].model_validate(values)
             new_plan = await plans.make(command, validated, request.state.user)
         except (Denied, ValidationError, hw.HastewardError) as error:
@@ -98,7 +100,7 @@ def _add_plan_routes(routes: APIRouter, site: Site, plans: Plans, declarations: 
     @routes.post("/restore/lost")
     async def restore_lost_data(request: Request) -> Response:
         fields = await form_fields(request)
-        cluster = site.cluster(fields.get("cluster", ""))
+        cluster = remember_cluster(request, site.cluster(fields.get("cluster", "")))
         choice = {name: fields.get(name, "") for name in ("gap", "repository", "entry")}
         order = await plans.lost_data.order(cluster, **choice)
         try:

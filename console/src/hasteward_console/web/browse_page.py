@@ -11,7 +11,7 @@ from hasteward_console.model.overview import Backup
 from hasteward_console.model.problem import unknown
 from hasteward_console.sites.backup_contents import PAGE_SIZE, Contents
 from hasteward_console.sites.base import Site
-from hasteward_console.web.rendering import page
+from hasteward_console.web.rendering import page, remember_cluster
 
 #: seconds after which the page is sent without the listing, and fetches it later
 _TIMEOUT = 3
@@ -43,6 +43,7 @@ def router(site: Site, declarations: Declarations) -> APIRouter:
     @routes.get("/browse")
     async def browse(request: Request, source: str) -> Response:
         """Show a page of a backup's contents. A slow listing is left out, and fetched by the page later."""
+        remember_cluster(request, site.cluster(source))
         contents = requested_contents(site, declarations, source, dict(request.query_params))
         command = site.processes.line(contents.words())
         local = "ls" in site.reads

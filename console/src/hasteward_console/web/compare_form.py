@@ -9,7 +9,7 @@ from hasteward_console.model.problem import Denied, refused
 from hasteward_console.sites.base import Site, require_reachable
 from hasteward_console.sites.processes import flag
 from hasteward_console.web.form_lists import read_form_lists
-from hasteward_console.web.rendering import page
+from hasteward_console.web.rendering import page, remember_cluster
 
 
 async def compare_form(
@@ -23,7 +23,7 @@ async def compare_form(
 
     `denied` is why the fields were refused. A site that cannot compare shows the command instead.
     """
-    source = site.cluster(fields["cluster"])
+    source = remember_cluster(request, site.cluster(fields["cluster"]))
     require_reachable(source)
     if not site.compares_rows(source):
         raise refused("engine.unsupported", f"the rows of {source.title} cannot be compared")

@@ -13,6 +13,7 @@ from hasteward_console.access.logins import SESSION_SECONDS, Logins
 from hasteward_console.access.peers import peer_uid
 from hasteward_console.model import figures, time_line
 from hasteward_console.model.overview import Cluster
+from hasteward_console.model.run_lines import log_of, runs_ended_by
 from hasteward_console.sites.base import RUNS_SEARCHED, Listing, Site
 from hasteward_console.sites.lost_data import LossReport
 from hasteward_console.sites.plans import Plans
@@ -90,7 +91,7 @@ def views(site: Site, plans: Plans) -> APIRouter:
             "step": _CLUSTERS_PER_PAGE,
             "pending": bool(site.outdated) or any(cluster.health.state == "pending" for cluster in clusters),
             "behind": site.behind,
-            "edition": site.edition,
+            **_freshness(site),
             "local": bool(site.reads),
             "commands": commands,
         }
@@ -121,7 +122,7 @@ def views(site: Site, plans: Plans) -> APIRouter:
     @routes.get("/edition")
     async def edition() -> Response:
         """Tell an open page whether it is outdated. Unlike the page, this starts no command."""
-        return Response(str(site.edition), media_type="text/plain")
+        return Response(site.edition, media_type="text/plain")
 
     @routes.get("/repositories")
     async def repositories(request: Request, name: str = "") -> Response:
@@ -130,14 +131,21 @@ def views(site: Site, plans: Plans) -> APIRouter:
     @routes.get("/runs")
     async def runs(request: Request) -> Response:
         rows = [(record, _cluster_of(site, record)) for record in await site.runs(_RUNS_SHOWN)]
-        return page(request, "runs", runs=rows, command=site.runs_command())
+        return page(request, "runs", runs=rows, command=site.runs_command(), edition=site.edition)
 
     @routes.get("/runs/{run}")
     async def run(request: Request, run: RunId) -> Response:
         record, lines, offset = await plans.so_far(run)
         result = lines.pop() if lines and lines[-1]["type"] == "result" else None
-        values = {"lines": lines, "offset": offset, "result": result, "command": site.runs_command(run)}
-        values["cancel_hint"] = site.cancel_hint(record)
+        values = {
+            "lines": list(log_of(lines)),
+            "offset": offset,
+            "result": result,
+            "command": site.runs_command(run),
+            "cancel_hint": site.cancel_hint(record),
+            "ended_by": await _run_that_ended_undo(site, record, result),
+            "edition": site.edition,
+        }
         return page(request, "run", run=record, cluster=_cluster_of(site, record), hint=site.hint, **values)
 
     @routes.post("/runs/{run}/cancel")
@@ -165,9 +173,27 @@ def _repositories_page(request: Request, site: Site, name: str) -> Response:
         # the commands for the first repository serve as examples for all
         first, answers = rows[0]
         commands += [site.processes.line(site.words(query, None, first.name)) for query in answers]
-    return page(
-        request, "repositories", overview=site.overview, found=rows, commands=commands, local=bool(site.reads)
-    )
+    values = {"found": rows, "commands": commands, "local": bool(site.reads), **_freshness(site)}
+    return page(request, "repositories", overview=site.overview, **values)
+
+
+def _freshness(site: Site) -> dict[str, Any]:
+    """Return the template values with which a page of the overview's figures says how current it is."""
+    return {"edition": site.edition, "out_of_touch": site.out_of_touch, "read_at": site.overview.time}
+
+
+async def _run_that_ended_undo(site: Site, run: hw.RunRecord, result: hw.Json | None) -> hw.RunRecord | None:
+    """Return the later run that has undone this restore, or else one that has discarded its copies."""
+    if run.command != "restore" or result is None:
+        return None
+    later = [other for other in await site.runs(RUNS_SEARCHED) if other.begun >= run.begun]
+    for command in ("undo", "discard"):
+        for other in later:
+            if (other.command, other.state) == (command, "done"):
+                lines, _ = await site.lines(other.id, 0)
+                if lines and (result["runId"] or run.id) in runs_ended_by(command, lines[-1]):
+                    return other
+    return None
 
 
 async def _runs_of(site: Site, cluster: Cluster) -> dict[str, Any]:
@@ -200,7 +226,7 @@ def _cluster_page_values(site: Site, cluster: Cluster) -> dict[str, Any]:
         "outdated": cluster.key in site.outdated,
         "unjudged": site.overview.time is None or site.behind,
         "behind": site.behind,
-        "edition": site.edition,
+        **_freshness(site),
         "acts": site.acts,
         "recovers": site.offered_recoveries(cluster),
         "can_recover": "time" in site.recovers(cluster),

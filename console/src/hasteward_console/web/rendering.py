@@ -18,6 +18,7 @@ import hasteward as hw
 from hasteward_console.model.figures import size_changes
 from hasteward_console.model.file_restores import result_by_file
 from hasteward_console.model.losses import copy_name, describe
+from hasteward_console.model.overview import Cluster
 from hasteward_console.sites.backup_contents import entry_name, place_of, restorable
 
 #: control characters, those that turn the direction of text, and halves of characters
@@ -103,8 +104,15 @@ def page(request: Request, name: str, status: int = HTTPStatus.OK, /, **values: 
     template = _TEMPLATES.get_template(f"{name}.html")
     # only a user with a session cookie can log out here, not one whom a proxy has logged in
     session = any(name.startswith("hasteward") for name in request.cookies)
+    values["way_back"] = getattr(request.state, "cluster", None)
     text = template.render(user=request.state.user, session=session, path=request.scope["path"], **values)
     return HTMLResponse(text, status)
+
+
+def remember_cluster(request: Request, cluster: Cluster) -> Cluster:
+    """Return the request's cluster, and let a refusal of the request lead back to its page."""
+    request.state.cluster = cluster
+    return cluster
 
 
 async def form_fields(request: Request) -> dict[str, str]:

@@ -10,7 +10,7 @@ from hasteward_console.model.overview import Cluster
 from hasteward_console.model.problem import Denied, refused
 from hasteward_console.sites.base import Site
 from hasteward_console.web.form_lists import read_form_lists
-from hasteward_console.web.rendering import page
+from hasteward_console.web.rendering import page, remember_cluster
 
 _FEATURE_BY_FIELD = {"database": hw.Feature.SELECTION, "table": hw.Feature.TABLE, "as": hw.Feature.RENAME}
 
@@ -26,7 +26,7 @@ async def restore_form(
 
     `denied` is why the submitted fields were refused.
     """
-    source = site.cluster(fields["fromCluster"])
+    source = remember_cluster(request, site.cluster(fields["fromCluster"]))
     if "zone" in fields and not site.recovers(source):
         raise refused("engine.unsupported", f"{source.title} cannot be restored to a point in time")
     lists = await read_form_lists(site, declarations, source, fields)

@@ -146,6 +146,7 @@ class Execution:
         self.asked_by = ""
         #: for observers; see `RunInfo`
         self.part_of = ""
+        self.method = ""
         self.jobs: tuple[tuple[str, str], ...] = ()
         self.clusters: tuple[str, ...] = ()
         #: for the observers of an engine: the options of the cluster, if the run is not the process's command
@@ -452,6 +453,7 @@ class Execution:
             asked_by=self.asked_by,
             part_of=self.part_of,
             jobs=self.jobs,
+            method=self.method,
             clusters=self.clusters,
         )
         plugin_observers = observers_of(

@@ -107,6 +107,7 @@ class Session(Inputs):
         """
         self.settings = settings
         self.execution.world = replace(self.execution.world, settings=settings)
+        self.execution.method = settings.text("method") if "method" in settings else ""
         with suppress(AttributeError):
             del self.namespace  # cached from the previous settings
         for value in settings.all():

@@ -24,7 +24,7 @@ class RunInfo:
     skips them.
 
     For the command ``run``, `jobs` has the name and the command of each job, and `clusters` the full names of
-    the jobs' clusters.
+    the jobs' clusters. The command of a job that saves logs is ``logs``. `method` is that of ``--method``.
     """
 
     id: str
@@ -38,6 +38,7 @@ class RunInfo:
     part_of: str = ""
     jobs: tuple[tuple[str, str], ...] = ()
     clusters: tuple[str, ...] = ()
+    method: str = ""
 
 
 @dataclass(frozen=True, slots=True)

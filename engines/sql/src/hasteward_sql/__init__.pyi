@@ -14,6 +14,7 @@ from .gaps import or_without_rows as or_without_rows
 from .gaps import stale as stale
 from .live_data import compare_tables as compare_tables
 from .login import connection_hint as connection_hint
+from .login import is_no_server as is_no_server
 from .login import login_hint as login_hint
 from .parallel import MIB as MIB
 from .parallel import machine_question as machine_question

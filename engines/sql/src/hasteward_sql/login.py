@@ -25,6 +25,12 @@ _NO_SERVER = re.compile(
 )
 
 
+def is_no_server(said: str) -> bool:
+    """Return whether a client program's error output says that no server has answered it."""
+    has_answered = _NO_LOGIN.search(said) or _UNTRUSTED.search(said) or _TLS_DEMANDED.search(said)
+    return bool(_NO_SERVER.search(said)) and not has_answered
+
+
 def login_hint(place: Place, *, given: bool) -> str:
     """Return a hint that names the password options for `place`. `given` is whether a password was sent."""
     if isinstance(place, HostRef) and any("***" in word for word in place.prefix):

@@ -172,6 +172,15 @@ class StandaloneEngine(EngineSpec):
         return standby_reason(context, cluster)
 
     @hookimpl
+    def down_reason(self, context: EngineContext, cluster: ClusterRef) -> str | None:
+        """Return why the database server does not answer, or None."""
+        if context.options.get("db_type") == DbType.FILES:
+            return None
+        from hasteward_standalone.checks import down_reason
+
+        return down_reason(context, cluster)
+
+    @hookimpl
     def checks(self, context: EngineContext, cluster: ClusterRef) -> tuple[Check, ...]:
         """Check the container, the login and the client programs."""
         from hasteward_standalone.checks import checks

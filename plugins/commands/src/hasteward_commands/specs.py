@@ -61,6 +61,16 @@ class CommandEngineHooks(EngineHooks):
         raise NotImplementedError
 
     @hookspec
+    def down_reason(self, context: EngineContext, cluster: ClusterRef) -> str | None:
+        """Return why the cluster's server does not answer, or None. It is for an engine without `triage`.
+
+        ``get status`` asks for each cluster of the configuration file, and reports the answer as a problem.
+        MUST NOT change anything. MUST return None, or raise, if the server may be running, as after a refused
+        login. Optional.
+        """
+        raise NotImplementedError
+
+    @hookspec
     def native(self, context: EngineContext, cluster: ClusterRef) -> NativeOutcome:
         """Have the database's own operator make a backup, as the cluster's resource configures it, and wait
         for it. Without an operator, the database's own backup program takes its place.

@@ -26,6 +26,7 @@ from hasteward.domain.snapshots.origins import DataOrigin
 from hasteward.domain.snapshots.pins import Pin
 from hasteward.domain.snapshots.selection import WHOLE, Selection
 from hasteward.domain.snapshots.tags import NO_DATA, selection_tag
+from hasteward.domain.snapshots.verdict import VerdictResult, verdict_subject
 
 SHOP = Selection(("shop",))
 NO_AUDIT = Selection(exclude_databases=("audit",))
@@ -121,6 +122,10 @@ class Server(LoggedServer):
 
     def damage(self, backup: Snapshot) -> None:
         self.listing.append(damage(backup.id))
+
+    def restore_test(self, backup: Snapshot, result: VerdictResult, day: float = 8) -> None:
+        subject = verdict_subject(backup.tree, "tree")
+        self.listing.append(record(SnapshotType.VERDICT, day, subject=subject, verdict=result))
 
     def forget(self, backup: Snapshot) -> None:
         self.listing[:] = without(self.listing, {backup.id})

@@ -489,9 +489,20 @@ def test_a_backup_from_the_future_is_a_warning_about_the_clock() -> None:
 def test_a_backup_that_is_newer_than_damaged_data_is_taken_with_a_warning() -> None:
     server = Server()
     server.listing.append(record(SnapshotType.DAMAGE, 1, run="check", verdict="damaged", packs="abcd1234"))
-    server.dump(2)
+    backup = server.dump(2)
 
-    assert warned(server.find()) == ["repository.damaged"]
+    assert warned(server.find()) == warned(server.find(backup.id)) == ["repository.damaged"]
+
+    server.restore_test(backup, VerdictResult.VERIFIED)
+    assert warned(server.find()) == []
+
+
+def test_a_backup_that_has_failed_its_test_is_taken_with_a_warning() -> None:
+    server = Server()
+    backup = server.dump(1)
+    server.restore_test(backup, VerdictResult.DIFFERS)
+
+    assert warned(server.find()) == warned(server.find(backup.id)) == ["verify.differs"]
 
 
 def test_latest_goes_back_for_no_database_that_no_backup_selects() -> None:

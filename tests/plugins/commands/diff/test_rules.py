@@ -3,7 +3,14 @@ from __future__ import annotations
 from typing import Any
 
 from hasteward.domain.snapshots.manifest import Manifest, Section
-from hasteward_commands.diff.rules import Change, catalog_numbers, changes, display_path, section_sizes
+from hasteward_commands.diff.rules import (
+    Change,
+    catalog_numbers,
+    changes,
+    display_path,
+    saved_changes,
+    section_sizes,
+)
 
 
 def _manifest(**catalog: Any) -> Manifest:
@@ -42,3 +49,11 @@ def test_a_path_of_a_tree_is_named_after_the_directory_that_holds_it() -> None:
 
     assert display_path("/mnt/wiki/pages/home", manifests) == "/srv/wiki/pages/home"
     assert (display_path("/mnt/wiki-old/home", manifests), display_path("/mnt/", manifests)) == ("", "")
+
+
+def test_saved_sizes_are_those_of_the_rows_and_not_those_on_disk() -> None:
+    full = _manifest(databases={"app": {"rows": {"t": "5000"}, "sizes": {"t": 8000}}})
+    emptied = _manifest(databases={"app": {"rows": {"t": "100"}, "sizes": {"t": 9000}}})
+
+    assert saved_changes(full, emptied) == (Change("app", "t", 5000, 100),)
+    assert saved_changes(full, _manifest(databases={})) == (Change("app", "", 7, None),)

@@ -20,6 +20,7 @@ from hasteward_monitoring.scheduling.evidence import (
     InterruptedRepair,
     NearlyFull,
     Obstacle,
+    PointInTime,
     Promised,
     RefusedRepair,
     Scheduled,
@@ -256,3 +257,15 @@ def test_a_refused_repair_needs_a_decision_until_a_triage_finds_the_cluster_heal
     assert only_reason(refused) == expected
     assert attention_reasons([refused, Triaged("changing", "", "-c db")], NOW) == [expected]
     assert attention_reasons([refused, Triaged("healthy", "", "-c db")], NOW) == []
+
+
+def test_a_stopped_server_is_one_reason() -> None:
+    down = Obstacle("server", "server.down", "server does not answer", "refused", "hasteward doctor")
+    unread = PointInTime("sql.failed", "refused", "", "", "", wanted=True, unread=True)
+
+    def codes(*facts: Fact) -> list[str]:
+        return [reason.code for reason in attention_reasons(facts, NOW)]
+
+    assert codes(down, unread) == codes(down, replace(FAILED, code="backup.gap"))[1:] == ["server.down"]
+    assert codes(down, FAILED) == ["dump.failed"]
+    assert codes(down, replace(FAILED, command="verify")) == ["server.down", "dump.failed"]

@@ -14,6 +14,7 @@ from hasteward.domain.reading import Absent, Known, Reading, Unread
 from hasteward.domain.recovery.request import LATEST, Holdings
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotType, entries
 from hasteward.domain.snapshots.log_chains import log_chains
+from hasteward.domain.snapshots.verdict import VerdictResult
 from hasteward_pitr.domain.coverage import Coverage, PeriodKind, ServerWindow, find_coverage
 
 from tests.core.domain.recovery.servers import SHOP, Server, logged, primary
@@ -249,3 +250,28 @@ def test_the_logs_of_the_server_name_the_repository_that_alone_has_their_backup(
     assert repository(older, window(3, logs_since=2)) == "far"
     assert repository(both, window(3, logs_since=2)) == ""
     assert repository(older, window(3)) == ""  # an archive has base backups of its own
+
+
+def test_a_backup_that_has_failed_its_test_promises_nothing_unless_its_copy_has_not() -> None:
+    server, base = logged()
+    copies = holdings([replace(snapshot, copied=True) for snapshot in server.listing])
+    server.restore_test(base, VerdictResult.DIFFERS)
+
+    coverage = covered(server, window(1, logs_since=0))
+
+    (mark,) = coverage.backups
+    assert (mark.has_failed, coverage.earliest, periods(coverage)) == (True, None, [("unknown", 1, 9)])
+    assert "has failed its restore test" in mark.warning
+    assert periods(covered(server)) == [("unknown", 1, 1.5), ("hole", 1.5, 9)]
+
+    (mark,) = find_coverage({"local": holdings(server.listing), "far": copies}, OFF, at(9)).backups
+    assert (mark.repository, mark.has_failed, mark.warning) == ("far", False, "")
+
+
+def test_a_backup_with_an_incomplete_database_is_marked() -> None:
+    server = Server()
+    server.dump(1, incomplete="shop")
+
+    (mark,) = covered(server).backups
+
+    assert (mark.has_failed, mark.warning[:31]) == (False, "database shop may be incomplete")

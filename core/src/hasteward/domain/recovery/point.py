@@ -83,6 +83,17 @@ def find_recovery_point(holdings: Holdings, wish: Wish, target: Recipient = _NOB
     return search.newest_backup() if wish.logs is LogUse.NONE else search.with_end(search.newest_logs())
 
 
+def doubts_about(entry: SnapshotEntry) -> Iterator[Warned]:
+    """Yield why a backup may not restore, although it is proven and no check has found it damaged."""
+    short_id = entry.snapshot.short_id
+    if entry.has_failed_test:
+        text = f"snapshot {short_id} has failed its restore test, so its data may not come back whole"
+        yield Warned("verify.differs", text)
+    elif entry.suspect and not entry.verified:
+        text = f"snapshot {short_id} is newer than damage that a check has found"
+        yield Warned("repository.damaged", f"{text}, and may need the damaged data too")
+
+
 class _Search:
     """One search for a recovery point."""
 
@@ -579,6 +590,8 @@ class _Search:
         snapshot = entry.snapshot
         if entry.damaged:
             yield Warned("snapshot.damaged", f"a check has found snapshot {snapshot.short_id} to be damaged")
+        if self._wish.logs is LogUse.NONE:  # A recovery warns of the backup that the engine starts from.
+            yield from doubts_about(entry)
         if flagged := incomplete_databases(snapshot, self._wanted.selected):
             yield Warned("snapshot.incomplete", describe_flagged(snapshot, flagged))
         if self._wish.logs is LogUse.NONE:
@@ -599,10 +612,7 @@ class _Search:
         """Return the reasons why the backup may not be what the user expects of ``latest``."""
         snapshot = entry.snapshot
         self._refuse_successor(entry)
-        warnings = list(self._about_target(entry))
-        if entry.suspect:
-            text = f"snapshot {snapshot.short_id} is newer than damage that a check has found"
-            warnings.append(Warned("repository.damaged", f"{text}, and may need the damaged data too"))
+        warnings = [*self._about_target(entry), *doubts_about(entry)]
         warnings += _about_clocks(snapshot, candidates, self._holdings.now)
         if entry.predecessor:
             warnings.append(Warned("snapshot.successor", describe_succession(snapshot, entry.predecessor)))

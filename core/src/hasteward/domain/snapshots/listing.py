@@ -126,6 +126,11 @@ class SnapshotEntry:
         """Whether a restore test has restored the backup and found no difference."""
         return self.verdict is not None and self.verdict.result is VerdictResult.VERIFIED
 
+    @property
+    def has_failed_test(self) -> bool:
+        """Whether the last restore test could not load the backup, or found a difference."""
+        return self.verdict is not None and self.verdict.result is VerdictResult.DIFFERS
+
 
 @dataclass(frozen=True, slots=True)
 class SnapshotFilter:

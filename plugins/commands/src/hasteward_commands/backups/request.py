@@ -36,6 +36,7 @@ class SnapshotData(Result):
     a restore or a migration was changing. A recovered snapshot is dated by its last commit, and `expires`.
     `branch` names the timeline or the GTIDs that the server was on, and is empty if that was not recorded.
     `holds` keep it from being pruned, even after it expires.
+    A `suspect` snapshot is newer than damage that a check has found, and may need the damaged data too.
     """
 
     id: str
@@ -62,6 +63,7 @@ class SnapshotData(Result):
     expires: datetime | None = None
     branch: str = ""
     holds: tuple[HoldData, ...] = ()
+    suspect: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,6 +127,7 @@ class BackupsRequest:
                 verdict_time=entry.verdict.time if entry.verdict else None,
                 forecast_seconds=None if entry.forecast is None else round(entry.forecast, 1),
                 damaged=entry.damaged,
+                suspect=entry.suspect and not entry.verified,
                 selection=entry.snapshot.selection,
                 predecessor=entry.predecessor.id if entry.predecessor else "",
                 incomplete=entry.snapshot.incomplete,

@@ -16,7 +16,14 @@ from hasteward.domain.suggestion import Suggestion
 from hasteward.pipelines.snapshots.catalog import require_one_cluster
 from hasteward.pipelines.snapshots.manifests import manifest_of
 from hasteward.ports.request import RepositoryRequest
-from hasteward_commands.diff.rules import Change, catalog_numbers, changes, display_path, section_sizes
+from hasteward_commands.diff.rules import (
+    Change,
+    catalog_numbers,
+    changes,
+    display_path,
+    saved_changes,
+    section_sizes,
+)
 from hasteward_monitoring.listing_cache import opened_listing
 
 if TYPE_CHECKING:
@@ -59,6 +66,8 @@ class DiffData(Result):
 
     `tables` are sizes on disk, as the server has estimated them; `recorded` says whether both backups have
     them. `objects` are numbers of objects by kind. `files` is null unless both were saved file by file.
+    `saved` are the sizes in the backups, as alerts measure them: of each table's rows or each top-level file
+    and folder, or else of the whole database or path, whose `name` is then empty.
     """
 
     older: ComparedData
@@ -68,6 +77,7 @@ class DiffData(Result):
     objects: tuple[ChangeData, ...]
     recorded: bool
     files: tuple[FileData, ...] | None = None
+    saved: tuple[ChangeData, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,6 +112,7 @@ class DiffRequest:
             ),
             recorded=has_table_sizes,
             files=_file_changes(repository, (older, newer), (before, after)),
+            saved=_changes_data(saved_changes(before, after)),
         )
 
     def _choose_pair(self, listed: Sequence[SnapshotEntry]) -> Sequence[SnapshotEntry]:

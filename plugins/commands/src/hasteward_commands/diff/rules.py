@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
+from hasteward.domain.backups.sizes import Sizes, comparable_sizes, sizes_of
 from hasteward.domain.snapshots.dump_catalog import DumpCatalog, Statistic
 from hasteward.domain.snapshots.manifest import Manifest
 
@@ -43,6 +44,24 @@ def changes(before: Numbers, after: Numbers) -> tuple[Change, ...]:
 def section_sizes(manifest: Manifest) -> Numbers:
     """Return the size of each section of the dump in bytes. Each database is a section."""
     return {("", section.key): section.length for section in manifest.sections}
+
+
+def saved_changes(older: Manifest, newer: Manifest) -> tuple[Change, ...]:
+    """Return how the saved data has changed, by table or top-level file, or else by database or path.
+
+    On disk, a table whose rows were deleted keeps its size, or even grows.
+    """
+    before, after = comparable_sizes(older, newer), sizes_of(newer)
+    itemized = before.member_kinds.keys() & after.member_kinds.keys()
+
+    def numbers(sizes: Sizes) -> Numbers:
+        return {
+            (part.container, part.member): size
+            for part, size in sizes.by_part.items()
+            if part.container and bool(part.member) == (part.container in itemized)
+        }
+
+    return changes(numbers(before), numbers(after))
 
 
 def catalog_numbers(manifest: Manifest, statistic: Statistic) -> Numbers:

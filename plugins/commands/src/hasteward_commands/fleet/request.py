@@ -163,6 +163,8 @@ class Fleet:
             reason += f" ({_distinguish_series(worst.series[0].snapshot, others[0].series[0].snapshot)})"
         proven = [entry for entry in backups if entry.proven]
         good = [entry for entry in proven if rules.is_good(entry, now)]
+        verdicts = (entry.verdict for entry in proven if entry.verdict)
+        last_test = max(verdicts, key=lambda verdict: verdict.time, default=None)
         first_day = now.date() - timedelta(days=DAYS - 1)
         data = FleetClusterData(
             cluster=cluster,
@@ -173,6 +175,8 @@ class Fleet:
             schedule=worst.schedule,
             due=worst.due,
             last_verified=next((entry.snapshot.time for entry in good if entry.verified), None),
+            last_tested=last_test.time if last_test else None,
+            last_verdict=last_test.result if last_test else "",
             backups=len(proven),
             kept_after_loss=len(kept_after_losses(proven, self.pin_days, now)),
             days=tuple(_daily_states(proven, first_day)),
@@ -296,7 +300,7 @@ def _day_state(proven: Sequence[SnapshotEntry]) -> str:
         return "none"
     if any(entry.damaged for entry in proven) or all(entry.snapshot.is_rejected for entry in proven):
         return "damaged"
-    if any(rules.differs(entry) for entry in proven):
+    if any(entry.has_failed_test for entry in proven):
         return "differs"
     if any(entry.verified for entry in proven):
         return "verified"

@@ -48,7 +48,8 @@ class FleetClusterData(Result):
     grown within `days` (0.1 is 10 %). `days` are the last 30, ending today. What is not recorded is empty or
     null. `copied` means that the last proven one was made in another repository. `keptAfterLoss` is the
     number of backups that a prune keeps because later backups have lost some of their data. The
-    saved logs have every commit before `logsUntil`.
+    saved logs have every commit before `logsUntil`. `lastTested` is when the last restore test ran, and
+    `lastVerdict` its result.
     """
 
     cluster: ClusterData
@@ -69,6 +70,8 @@ class FleetClusterData(Result):
     copied: bool = False
     kept_after_loss: int = 0
     logs_until: datetime | None = None
+    last_tested: datetime | None = None
+    last_verdict: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -22,7 +22,6 @@ from hasteward.domain.snapshots.gaps import BackupGap
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
 from hasteward.domain.snapshots.relation import DataState, Relation, relate
 from hasteward.domain.snapshots.tags import tag_text
-from hasteward.domain.snapshots.verdict import VerdictResult
 from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward_monitoring.scheduling.attention import DAMAGED, DIFFERS, Reason, attention_reasons
 from hasteward_monitoring.scheduling.evidence import Damaged, Fact, Gaps, Obstacle, Scheduled
@@ -97,14 +96,9 @@ def has_plausible_date(entry: SnapshotEntry, now: datetime) -> bool:
     return entry.snapshot.time <= now + PATIENCE
 
 
-def differs(entry: SnapshotEntry) -> bool:
-    """Return whether the last restore test of the backup found a difference."""
-    return entry.verdict is not None and entry.verdict.result is VerdictResult.DIFFERS
-
-
 def is_good(entry: SnapshotEntry, now: datetime) -> bool:
     """Return whether a backup has a plausible date, and no check or restore test has found a fault in it."""
-    has_fault = entry.damaged or entry.snapshot.is_rejected or differs(entry)
+    has_fault = entry.damaged or entry.snapshot.is_rejected or entry.has_failed_test
     return has_plausible_date(entry, now) and not has_fault
 
 
@@ -214,7 +208,7 @@ def integrity_facts(series: Series, naming: Naming, gaps: Iterable[BackupGap]) -
     if newest.damaged:
         why = f"a check has found snapshot {newest.snapshot.short_id} to be damaged"
         yield Damaged(naming.repository, why, naming.repository_flags)
-    elif differs(last_tested):
+    elif last_tested.has_failed_test:
         why = f"snapshot {last_tested.snapshot.short_id} differs from what was dumped"
         yield Damaged(
             naming.repository, why, f"{naming.flags} --snapshot {newest.snapshot.short_id}", differs=True

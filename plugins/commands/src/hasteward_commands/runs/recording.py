@@ -48,6 +48,7 @@ class Recording(ObserverHooks):
                 begun=run.started,
                 jobs=dict(run.jobs),
                 clusters=run.clusters,
+                method=run.method,
                 cancellable=self._cancellable,
             )
             with contextlib.suppress(DependencyError):

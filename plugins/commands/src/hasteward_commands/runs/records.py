@@ -39,6 +39,8 @@ from hasteward.domain.suggestion import Suggestion
 KEPT = 1000
 _CANCEL_SUFFIX = ".cancel"
 _BLOCK_BYTES = 64 * 1024
+#: by method, the runs of `backup` that save no dump
+_BACKUP_TITLES = {"logs": "log backup", "native": "native backup"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +50,7 @@ class RunRecord(Result):
     `state` is ``running`` until it has ended. `stage` is more exact, if it is not empty: ``cancelling`` and
     ``cancelled``; for an object in Kubernetes ``pending`` or ``planning``, with what it `waitsFor`.
     For ``run``, `jobs` has the command of each job by its name, and `clusters` their clusters' full names.
+    The command of a job that saves logs is ``logs``. `method` is that of ``--method``, if it was recorded.
     """
 
     id: str
@@ -68,12 +71,17 @@ class RunRecord(Result):
     progress: RunProgress | None = None
     cancellable: bool = False
     cancelled_by: str = ""
+    method: str = ""
 
     @property
     def title(self) -> str:
         """The run's command or jobs, such as ``restore`` or ``backup (job nightly), prune``."""
-        jobs = (verb if verb == name else f"{verb} (job {name})" for name, verb in self.jobs.items())
-        return ", ".join(jobs) or self.command
+        jobs = []
+        for name, verb in self.jobs.items():
+            task = _BACKUP_TITLES.get(verb, verb)
+            jobs.append(task if verb == name else f"{task} (job {name})")
+        own = _BACKUP_TITLES.get(self.method, "backup") if self.command == "backup" else self.command
+        return ", ".join(jobs) or own
 
 
 def user() -> str:
@@ -266,6 +274,7 @@ def _parse_header(header: Mapping[str, Any]) -> RunRecord:
         begun=datetime.fromisoformat(header["begun"]),
         jobs=dict(header.get("jobs", {})),
         clusters=tuple(header.get("clusters", ())),
+        method=str(header.get("method", "")),
     )
 
 

@@ -29,6 +29,7 @@ from hasteward_commands.status.point_in_time import RecoveryCheck, recovery_of_n
 from hasteward_commands.status.reasons import NoteData
 from hasteward_commands.status.recoverable import RecoverableData, recoverable_of
 from hasteward_commands.status.results import ClusterStatusData
+from hasteward_commands.status.servers import SERVERS, down_evidence, down_servers
 from hasteward_commands.status.stored import machine_of, stored_in
 from hasteward_commands.verify.archive_failures import verdict_on_machine
 from hasteward_monitoring.listings import Listings, RepositoryContents, contents_of
@@ -67,6 +68,8 @@ class LocalMachine:
         self._summaries: dict[ClusterData, list[FleetClusterData]] = {}
         self._checks: dict[ClusterRef, RecoveryCheck] = {}
         self.named: dict[str, ClusterRequest] = {}
+        #: why the server of a named cluster does not answer, once `evidence` has asked
+        self.down: dict[str, str] = {}
         self._named_inputs: dict[str, Inputs] = {}
         try:
             self._read_named_clusters(inputs)
@@ -153,6 +156,9 @@ class LocalMachine:
                 self._run.warn("repository.unread", f"{contents.name} is not evaluated: {contents.unread}")
         evidence += self._stored(evidence, now)
         evidence += recovery
+        if SERVERS not in self._unasked:
+            self.down = down_servers(self._run, self.named, self._checks)
+            evidence += down_evidence(self.named, self.down)
         return [item for item in evidence if isinstance(item.subject, str) or self._fleet.shows(item.subject)]
 
     def _stored(self, evidence: Sequence[Evidence], now: datetime) -> list[Evidence]:
@@ -185,10 +191,13 @@ class LocalMachine:
         proven = [summary.last_proven for summary in summaries if summary.last_proven]
         verified = [summary.last_verified for summary in summaries if summary.last_verified]
         last_backup, last_verified = max(proven, default=None), max(verified, default=None)
+        last_tested = max((each.last_tested for each in summaries if each.last_tested), default=None)
         policy = row.policy
         if chosen and policy:
-            policy = replace(policy, last_backup=last_backup, last_verified=last_verified)
-        return replace(row, last_backup=last_backup, last_verified=last_verified, policy=policy)
+            policy = replace(policy, last_backup=last_backup, last_verified=last_tested)
+        return replace(
+            row, last_backup=last_backup, last_verified=last_verified, last_tested=last_tested, policy=policy
+        )
 
     def note_check(self, cluster: ClusterRef, check: RecoveryCheck) -> None:
         """Remember the check of a cluster's point-in-time recovery, for `recoverable`."""

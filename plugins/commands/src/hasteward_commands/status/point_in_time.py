@@ -77,6 +77,12 @@ class RecoveryCheck:
         return self.code == ARCHIVER_FAILS
 
     @property
+    def has_reached_server(self) -> bool:
+        """Whether the server has answered: with a window, or with the reason why it has none."""
+        has_verdict = bool(self.code) and not self.unread and self.text != _UNSUPPORTED.text
+        return has_verdict or isinstance(self.window, Known)
+
+    @property
     def stored(self) -> tuple[Stored, ...]:
         """What the cluster's archive has, if there is one from which something may be recovered."""
         if self.archive:

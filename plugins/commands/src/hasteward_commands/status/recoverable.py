@@ -24,7 +24,8 @@ if TYPE_CHECKING:
 @dataclass(frozen=True, slots=True)
 class RecoverableBackupData(Result):
     """A backup that is proven, and not known to be damaged. `origin` names its branch or server, if the
-    cluster has several.
+    cluster has several. `warning` is what a restore of it warns of. It has `failed` if a restore test, or the
+    database's own check of the dump, has found a fault.
     """
 
     id: str
@@ -32,6 +33,8 @@ class RecoverableBackupData(Result):
     repository: str
     verified: bool
     origin: str
+    warning: str = ""
+    failed: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,6 +86,8 @@ def recoverable_of(
             mark.repository,
             mark.entry.verified,
             mark.origin,
+            mark.warning,
+            mark.has_failed,
         )
         for mark in coverage.backups
     )
@@ -105,12 +110,15 @@ def _holdings(contents: RepositoryContents, cluster: str, now: datetime) -> Read
 def recoverable_lines(clusters: Sequence[RecoverableData], paint: Paint) -> Iterable[str]:
     """Yield a paragraph for each cluster of which something can be recovered, with a row for each period."""
     for data in clusters:
-        if data.earliest is None:
+        if data.earliest is None and not data.backups:
             continue
         name = f"{data.cluster.namespace}/{data.cluster.name}"
-        backups = f"{counted(len(data.backups), 'backup')}, " if data.backups else ""
+        sound = sum(not backup.failed for backup in data.backups)
+        backups = f"{counted(sound, 'backup')}, " if sound else ""
+        reach = f"{backups}back to {moment(data.earliest)}" if data.earliest else "nothing for certain"
         yield ""
-        yield f"What can be recovered of {name}: {backups}back to {moment(data.earliest)}"
+        yield f"What can be recovered of {name}: {reach}"
+        yield from (f"  {paint.warn(backup.warning)}" for backup in data.backups if backup.warning)
         rows = [(moment(each.since), moment(each.until), _describe(each, paint)) for each in data.periods]
         if rows:
             yield from (f"  {line}" for line in table(("FROM", "TO", "RECOVERABLE"), rows))

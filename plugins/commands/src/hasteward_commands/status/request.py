@@ -391,6 +391,7 @@ def _complete_status(
     notes = list(notes_of(evidence))
     if machine:
         rows = [machine.with_last_backup(row) for row in rows]
+        rows = [replace(row, down=machine.down.get(row.table, "")) if row.table else row for row in rows]
         notes += [note for row in rows for note in machine.pin_notes(row.cluster)]
     evidence += [_unlisted_evidence(engine) for engine in data.unlisted if engine.asked]
     rows.sort(key=lambda row: (row.cluster.namespace, row.cluster.name, row.cluster.engine))

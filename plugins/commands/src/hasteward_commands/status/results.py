@@ -28,6 +28,7 @@ class ClusterStatusData(Result):
     operator paused. `lastBackup` and `lastVerified` are the times of the newest good backup and the newest
     verified backup in this machine's repositories, scheduled or not. The saved logs have every commit before
     `logsUntil`, which is null if none are saved. `possibleLoss` is what would be lost with its machine.
+    `lastTested` is when the last restore test ran. `down` says why a server without a triage does not answer.
 
     With ``--published``, `triaged` is the time of the operator's last triage, and `annotations` are those of
     ours on the cluster's object, without their prefix.
@@ -50,6 +51,8 @@ class ClusterStatusData(Result):
     last_verified: datetime | None = None
     logs_until: datetime | None = None
     possible_loss: PossibleLossData = field(default_factory=PossibleLossData)
+    last_tested: datetime | None = None
+    down: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -300,7 +300,7 @@ def _schedule_cells(row: ClusterStatusData, now: datetime, *, wide: bool) -> tup
     policy = row.policy
     if policy is None:
         last_backup = _last_run_cell(row.last_backup, None, now, wide=wide)
-        return last_backup, _last_run_cell(row.last_verified, None, now, wide=wide), "-"
+        return last_backup, _last_run_cell(row.last_tested, None, now, wide=wide), "-"
     return (
         _last_run_cell(policy.last_backup, policy.last_native_backup, now, wide=wide),
         _last_run_cell(policy.last_verified, policy.last_native_verified, now, wide=wide),

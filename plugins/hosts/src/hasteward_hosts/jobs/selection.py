@@ -286,7 +286,8 @@ def work_on(
     """
     settings = inputs.settings
     run = inputs.execution
-    run.jobs = tuple(dict.fromkeys((entry.job.name, entry.job.command) for entry in planned))
+    tables = (entry.job for entry in planned)
+    run.jobs = tuple({job.name: job.promise if job.saves_logs else job.command for job in tables}.items())
     run.clusters = tuple(dict.fromkeys(name for entry in planned for name in file.full_names(entry)))
     is_observed = not only_saves_logs(planned)
     if is_observed:

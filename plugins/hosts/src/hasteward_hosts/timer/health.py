@@ -66,7 +66,8 @@ def timer_evidence(inputs: Inputs, listings: Iterable[RepositoryContents] = ()) 
     if file.tables.get("jobs") and not has_timer:
         from hasteward_hosts.timer.unstarted_jobs import unstarted_evidence
 
-        yield from unstarted_evidence(inputs, listings)
+        is_served = file.path is not None and _is_served(inputs, file.path)
+        yield from unstarted_evidence(inputs, listings, is_served=is_served)
     if file.path and not file.tables.get("jobs") and (has_timer or _is_served(inputs, file.path)):
         scheduler_name = "the timer" if has_timer else "serve --local"
         text = f"{file.path} has no jobs, but {scheduler_name} runs it"

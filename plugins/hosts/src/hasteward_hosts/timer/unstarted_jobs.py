@@ -12,14 +12,14 @@ from pathlib import Path
 from hasteward.cli.inputs import Inputs
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.snapshots.tags import SnapshotTags, text_tag
-from hasteward.domain.suggestion import Suggestion
+from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward_hosts.jobs.config.tables import Jobs, PlannedJob
 from hasteward_hosts.jobs.state.history import JobHistory, next_time
 from hasteward_hosts.jobs.state.takeover import takeover_time
 from hasteward_hosts.timer.schedulers import Crontab
 from hasteward_hosts.timer.units import MARK
 from hasteward_monitoring.listings import RepositoryContents
-from hasteward_monitoring.scheduling.evidence import Evidence, FirstStart, Obstacle
+from hasteward_monitoring.scheduling.evidence import Evidence, FirstStart, Obstacle, Remark
 from hasteward_monitoring.scheduling.promise import GRACE
 
 #: a line that is no comment, such as ``30 4 * * * root /usr/local/bin/hasteward run --quiet``
@@ -64,11 +64,14 @@ def _is_job_running(inputs: Inputs) -> bool:
     return any(JobHistory(planned.key).is_running() for planned in jobs)
 
 
-def unstarted_evidence(inputs: Inputs, listings: Iterable[RepositoryContents]) -> Iterator[Evidence]:
+def unstarted_evidence(
+    inputs: Inputs, listings: Iterable[RepositoryContents], *, is_served: bool
+) -> Iterator[Evidence]:
     """Yield a problem if the configuration has scheduled jobs, but nothing seems to start them.
 
     The caller has found no timer of ours. The user may have another way, so a cron line, a unit, a scheduled
     backup in `listings` or any past run is enough. A run by hand counts, because it looks like a script's.
+    If only such runs speak for a scheduler, and no ``serve --local`` runs the file, that is worth a note.
     """
     try:
         file = Jobs(inputs)
@@ -78,11 +81,12 @@ def unstarted_evidence(inputs: Inputs, listings: Iterable[RepositoryContents]) -
     if not any(planned.job.schedule for planned in jobs):
         return
     taken_over = takeover_time(file.path)
-    if (
-        _has_history(jobs)
-        or _has_backup_of_job(file, jobs, listings, taken_over)
-        or _has_own_scheduler(inputs)
-    ):
+    if is_served or _has_own_scheduler(inputs):
+        return
+    if _has_history(jobs) or _has_backup_of_job(file, jobs, listings, taken_over):
+        text = f"no timer or cron line of this user is known to start the jobs of {file.path}"
+        hint = Hint("unless something else starts them: ", Suggestion("timer install"))
+        yield Evidence("", (Remark("timer.not_found", "no timer was found", text, hint),))
         return
     text = f"no timer or cron line starts the jobs of {file.path}"
     fact = Obstacle("timer", "timer.missing", "jobs were never started", text, Suggestion("timer install"))

@@ -79,6 +79,7 @@ ABANDONED = "scratch.abandoned"
 DAMAGED = "check.damaged"
 DIFFERS = "verify.differs"
 FULL = "repository.space"
+SERVER_DOWN = "server.down"
 RECOVERY_LOST = "recovery.lost"
 RECOVERY_UNREAD = "recovery.unread"
 _SUMMARIES = {
@@ -139,6 +140,7 @@ def attention_reasons(facts: Iterable[Fact], now: datetime) -> list[Reason]:
             or _is_needless_about_logs(fact, reason, facts)
             or _is_needless_about_replay(reason, facts)
             or _is_outdated_refusal(fact, facts)
+            or _repeats_stopped_server(reason, facts)
         ):
             continue
         key = (reason.about, reason.repository, reason.code, reason.item)
@@ -209,6 +211,18 @@ def _is_outdated_refusal(fact: Fact, facts: Sequence[Fact]) -> bool:
     return isinstance(fact, RefusedRepair) and any(
         isinstance(other, Triaged) and other.state == "healthy" for other in facts
     )
+
+
+def _repeats_stopped_server(reason: Reason, facts: Sequence[Fact]) -> bool:
+    """Return whether another reason already stands for a stopped server.
+
+    That is the failure of its backup job, or else the reason that the server does not answer.
+    """
+    failures = (fact for fact in facts if isinstance(fact, FailedRun) and fact.code not in SAVED_WITH_GAP)
+    if any(failure.command in {TaskKind.BACKUP, TaskKind.LOGS} for failure in failures):
+        return reason.code == SERVER_DOWN
+    is_down = any(isinstance(fact, Obstacle) and fact.code == SERVER_DOWN for fact in facts)
+    return is_down and reason.code == RECOVERY_UNREAD
 
 
 def _with_cure(reason: Reason, facts: Sequence[Fact]) -> Reason:

@@ -15,7 +15,7 @@ from hasteward_monitoring.scheduling.evidence import Fact, Promised, SavedLogs, 
 from hasteward_monitoring.scheduling.promise import TaskKind
 from hasteward_monitoring.scheduling.saved_logs import logs_until
 
-NO_BACKUP = Absent("it has no backup of the cluster")
+NO_BACKUP = Absent("it has no good backup of the cluster")
 _NO_PLACE = "no repository or archive of the cluster is known here"
 
 

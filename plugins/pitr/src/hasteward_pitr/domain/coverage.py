@@ -16,8 +16,9 @@ from typing import NamedTuple
 
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.reading import Absent, Known, Reading, Unread
-from hasteward.domain.recovery.point import find_recovery_point
+from hasteward.domain.recovery.point import doubts_about, find_recovery_point
 from hasteward.domain.recovery.request import LATEST, Holdings, LogUse, RecoveryPoint, Wish
+from hasteward.domain.snapshots.descriptions import describe_flagged
 from hasteward.domain.snapshots.identity import describe
 from hasteward.domain.snapshots.listing import SnapshotEntry, SnapshotFilter
 from hasteward.domain.snapshots.log_chains import made_at
@@ -30,6 +31,7 @@ _SECOND = timedelta(seconds=1)
 _NO_LOGS = "no logs cover it"
 _NOT_ARCHIVED = "the running server alone: its newest logs are not archived yet"
 _LOST_PIECE = "a piece of the saved logs is missing or damaged"
+_FAILED_BASE = "the backup from which the logs start has failed its restore test"
 
 
 class PeriodKind(StrEnum):
@@ -67,11 +69,25 @@ class Period:
 
 @dataclass(frozen=True, slots=True)
 class BackupMark:
-    """A backup that can be restored. `origin` names its branch or server, if the cluster has several."""
+    """A backup that a restore accepts. `origin` names its branch or server, if the cluster has several."""
 
     entry: SnapshotEntry
     repository: str
     origin: str = ""
+
+    @property
+    def has_failed(self) -> bool:
+        """Whether a restore test, or the database's own check of the dump, has found a fault."""
+        return self.entry.has_failed_test or self.entry.snapshot.is_rejected
+
+    @property
+    def warning(self) -> str:
+        """What a restore of this backup warns of; "" if nothing is known against it."""
+        snapshot = self.entry.snapshot
+        texts = [doubt.text for doubt in doubts_about(self.entry)]
+        if snapshot.incomplete:
+            texts.append(describe_flagged(snapshot, snapshot.incomplete))
+        return "; ".join(texts)
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,7 +114,7 @@ class Coverage:
     @property
     def earliest(self) -> datetime | None:
         """The earliest time that is known to be recoverable, or None if there is none."""
-        times = [mark.entry.snapshot.time for mark in self.backups]
+        times = [mark.entry.snapshot.time for mark in self.backups if not mark.has_failed]
         times += [each.since for each in self.periods if each.kind in {PeriodKind.SAVED, PeriodKind.SERVER}]
         return min(times, default=None)
 
@@ -124,17 +140,21 @@ def find_coverage(
     """
     stored = {name: each.value for name, each in repositories.items() if isinstance(each, Known)}
     marks = _marks(stored)
+    if isinstance(server, Known) and server.value.logs_since and marks and marks[-1].has_failed:
+        server = Unread(_FAILED_BASE)
     # Without a word from the server, it may be a replacement, which takes only the logs that are named.
     is_only_origin = isinstance(server, Known) and not any(mark.origin for mark in marks)
     origins = {mark.entry.snapshot.tags.run: mark.origin for mark in marks}
     covered: list[Period] = []
     breaks: list[_Cause] = []
+    failed_bases: list[_Cause] = []
     for name, holdings in stored.items():
         for part in (part for chain in holdings.chains for part in reachable_parts(chain, holdings.entries)):
             if period := _saved_period(holdings, part, is_only_origin=is_only_origin):
                 origin = origins.get(part.bases[0].base.run, "")
                 covered.append(replace(period, repository=name, origin=origin))
                 breaks += _break_after(part, marks)
+            failed_bases += _after_failed_bases(part)
     covered = _without_copies(covered, marks)
     end = now = _whole_second(now)
     if isinstance(server, Known):
@@ -146,7 +166,7 @@ def find_coverage(
             covered += _split_at_archive_end(period, server.value.archived)
         if now - until <= MAX_CLOCK_SKEW:
             end = until  # The window reaches the server's present.
-    causes = [*breaks, *_doubts(repositories, server, marks, breaks)]
+    causes = [*breaks, *failed_bases, *_doubts(repositories, server, marks, breaks)]
     causes.append(_Cause(PeriodKind.HOLE, server.proof if isinstance(server, Absent) else _NO_LOGS))
     holes = _holes(_start(marks, covered) or end, end, covered, causes)
     return Coverage(
@@ -169,13 +189,17 @@ def _split_at_archive_end(period: Period, archived: Reading[datetime] | None) ->
 
 
 def _marks(stored: Mapping[str, Holdings]) -> list[BackupMark]:
-    """Return the intact backups, oldest first. A copy counts only if its original is gone or damaged."""
+    """Return the undamaged backups, oldest first. A copy counts only if its original is gone or in doubt."""
+
+    def rank(mark: BackupMark) -> tuple[bool, bool, bool]:
+        return mark.has_failed, bool(mark.warning), mark.entry.snapshot.copied
+
     by_run: dict[str, BackupMark] = {}
     for name, holdings in stored.items():
         for entry in holdings.entries:
-            run = entry.snapshot.tags.run
-            if entry.proven and not entry.damaged and not (entry.snapshot.copied and run in by_run):
-                by_run[run] = BackupMark(entry, name)
+            run, mark = entry.snapshot.tags.run, BackupMark(entry, name)
+            if entry.proven and not entry.damaged:
+                by_run[run] = min(by_run[run], mark, key=rank) if run in by_run else mark
     marks = sorted(by_run.values(), key=lambda mark: mark.entry.snapshot.time)
     servers = list({mark.entry.snapshot.tags.identity: mark.entry.snapshot for mark in marks}.values())
     has_several = any(not is_same_server(each.identifiers, servers[0].identifiers) for each in servers[1:])
@@ -204,7 +228,8 @@ def _repository_of_base(
 def _saved_period(holdings: Holdings, part: ReachablePart, *, is_only_origin: bool) -> Period | None:
     """Return the period that a part of a chain covers, or None if no restore would use it."""
     until = _whole_second(part.part.until)
-    bases = [stored.entry for stored in part.bases if not stored.entry.snapshot.incomplete]
+    entries = (stored.entry for stored in part.bases)
+    bases = [entry for entry in entries if not (entry.snapshot.incomplete or entry.has_failed_test)]
     point = _point_with(part, holdings, bases[0].snapshot.id, until) if bases else None
     if point is None:
         return None
@@ -215,6 +240,14 @@ def _saved_period(holdings: Holdings, part: ReachablePart, *, is_only_origin: bo
     since = min(starts)
     is_found = is_only_origin and all(_point_with(part, holdings, LATEST, time) for time in (since, until))
     return Period(PeriodKind.SAVED, since, until, snapshot="" if is_found else bases[0].snapshot.id)
+
+
+def _after_failed_bases(part: ReachablePart) -> Iterator[_Cause]:
+    """Yield the times that the part's logs reach from a backup which has failed its restore test."""
+    for stored in part.bases:
+        if stored.entry.has_failed_test:
+            since = _whole_second(stored.entry.snapshot.time)
+            yield _Cause(PeriodKind.UNKNOWN, _FAILED_BASE, since, _whole_second(part.part.until))
 
 
 def _point_with(part: ReachablePart, holdings: Holdings, snapshot: str, at: datetime) -> RecoveryPoint | None:

@@ -21,6 +21,7 @@ from hasteward.domain.plan import Plan, Reversal, Step, outdated
 from hasteward.domain.recovery.named import snapshot_by_id
 from hasteward.domain.recovery.other_series import lacking_databases
 from hasteward.domain.recovery.passed_over import OF_OTHER_HISTORY
+from hasteward.domain.recovery.point import doubts_about
 from hasteward.domain.recovery.request import LATEST, PassedOver, RecoveryPoint
 from hasteward.domain.recovery.survival import newer_data_note
 from hasteward.domain.restore.gap_lacks import RestoredPart, is_lack
@@ -270,7 +271,8 @@ class _Recovery:
         point = self._route.point
         self.passed_over = tuple(self._still_passed_over(planned))
         lines = list(report_passed_over(reporter, self.passed_over, self._request))
-        for warning in point.warnings:
+        doubts = doubts_about(snapshot_by_id(self._history.listing, planned.base)) if planned.base else ()
+        for warning in (*point.warnings, *doubts):
             reporter.emit(warning)
         if self._asked.target.latest:
             for database, change in planned.dropped.items():

@@ -1,4 +1,4 @@
-"""The demo of the console: a healthy cluster, one with a split brain, a directory, and weeks of backups."""
+"""The demo of the console: a broken replica, a split brain, an overdue directory, and weeks of backups."""
 
 from __future__ import annotations
 
@@ -6,8 +6,10 @@ import contextlib
 import io
 import os
 import secrets
+import shlex
 import subprocess
 import sys
+import threading
 import urllib.request
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -88,7 +90,7 @@ class _BackdatedClock(SystemClock):
         return super().now() - self._by
 
 
-def _run_backdated(ago: timedelta, *argv: str) -> None:
+def run_backdated(ago: timedelta, *argv: str) -> None:
     """Run a real command with a clock that is set back."""
     printed = io.StringIO()
     with contextlib.redirect_stdout(printed), contextlib.redirect_stderr(printed):
@@ -137,13 +139,48 @@ def fleet(folder: Path, name: str, days: Sequence[int], drills: Sequence[int]) -
                 billing.psql(billing.primary, _DAILY_WRITES.format(rows=300), "app")
                 clusters = ("shop", "billing", "wiki") if day >= _WIKI_BACKUP_AGE else ("shop", "billing")
                 for cluster in clusters:
-                    _run_backdated(timedelta(day, hours=2), "backup", "-c", cluster, "--schedule", schedule)
+                    run_backdated(timedelta(day, hours=2), "backup", "-c", cluster, "--schedule", schedule)
                 if day in drills:
-                    _run_backdated(timedelta(day, hours=1), "verify", "-c", "shop")
+                    run_backdated(timedelta(day, hours=1), "verify", "-c", "shop")
         run.reach(billing, scenario)
         for member, commits in (("pg-1", 40), ("pg-2", 2)):
             billing.psql(member, "INSERT INTO orders (total) VALUES (1);" * commits, "app")
-        yield Fleet(shop, billing, environment)
+        with _operator_returns_for_a_repair(billing):
+            yield Fleet(shop, billing, environment)
+
+
+@contextlib.contextmanager
+def _operator_returns_for_a_repair(lab: Lab) -> Iterator[None]:
+    """End the outage behind the split brain once a repair has taken a member's volumes.
+
+    Until then, the operator would rewind a branch by itself, and leave nothing to decide.
+    """
+    over = threading.Event()
+
+    def wait_for_a_repair() -> None:
+        while not over.wait(0.5):
+            if any(pod["metadata"]["name"].startswith("hasteward-heal-") for pod in lab.get("pods")):
+                lab.chaos.heal()
+                lab.operator_up()
+                return
+
+    watcher = threading.Thread(target=wait_for_a_repair, name="operator")
+    watcher.start()
+    try:
+        yield
+    finally:
+        over.set()
+        watcher.join()
+
+
+def lose_a_replica(lab: Lab) -> None:
+    """Delete the files of a replica, which only a repair brings back."""
+    member = min(pod for pod in lab.pods if pod != lab.primary)
+    lab.operator_idle()
+    lab.stop(member)
+    lab.chaos.lose(member, "./")
+    lab.start(member)
+    lab.operator_up()
 
 
 #: three weeks, in which one night was missed
@@ -158,6 +195,7 @@ def tell(stage: Stage, name: str) -> None:
         "Two PostgreSQL clusters and a directory, with three weeks of real backups. This takes a minute."
     )
     with fleet(stage.folder, name, WEEKS, DRILLS) as labs:
+        lose_a_replica(labs.shop)
         stage.export(labs.environment)
         stage.run("hasteward", "get", "status", "--fleet", expect=(20,))
         argv = ["hasteward", "console", "--listen", "127.0.0.1:0"]
@@ -179,7 +217,11 @@ def _present(stage: Stage, console: subprocess.Popen[str]) -> None:
         stage.say("The console answers. Run this in a terminal to look at it.")
         return
     stage.say(
-        f"Open {address}\n# billing has a split brain. Try a restore of shop, and undo it. Ctrl-C ends it."
+        f"Open {address}\n"
+        "# shop has lost a replica, and the backup of wiki is overdue: a button fixes each.\n"
+        "# billing has a split brain: paste one of the commands on its page into another terminal, after\n"
+        f'# the export lines above and: export PATH={shlex.quote(str(Path(sys.executable).parent))}:"$PATH"\n'
+        "# Then try a restore of shop, and undo it. Ctrl-C ends the demo."
     )
     with contextlib.suppress(KeyboardInterrupt):
         console.wait()

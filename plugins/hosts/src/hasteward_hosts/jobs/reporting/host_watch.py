@@ -26,6 +26,7 @@ from hasteward_commands.status.machine import LocalMachine
 from hasteward_commands.status.reasons import ReasonData, reasons_of
 from hasteward_commands.status.request import StatusRequest
 from hasteward_commands.status.results import StatusData
+from hasteward_commands.status.servers import SERVERS
 from hasteward_hosts.alarm.folder import DEATHS, Alarm
 from hasteward_hosts.jobs.config.tables import Jobs, PlannedJob
 from hasteward_hosts.jobs.reporting.configuration import reload_evidence
@@ -205,8 +206,9 @@ def _read_status(run: Execution, of_run: Settings) -> _HostStatus:
         settings = resolve_job((*STATUS_COMMAND.settings, *BASIC), {}, os.environ, of_run.file)
         inputs = Inputs(with_repository(settings), run)
         # "first_config" looks for data without a backup, and logs in to servers for that. This is done
-        # after backups, not in every status check.
-        machine = LocalMachine(inputs, unasked={"first_config"})
+        # after backups, not in every status check. A server may be stopped for maintenance, so people
+        # are only notified once a job fails for that.
+        machine = LocalMachine(inputs, unasked={"first_config", SERVERS})
         return _HostStatus(StatusRequest(inputs.access).of_machine(run, machine), machine.archivers)
     except Exception as error:  # noqa: BLE001  the messages of the run must still be sent
         cause = as_hasteward_error(error).message
