@@ -30,7 +30,7 @@ from tests.console.support.running_console import (
 
 pytestmark = pytest.mark.full_setup
 
-PAGE = Path(__file__).parents[3] / "docs/operate/console.md"
+PAGE = Path(__file__).parents[3] / "docs/reference/console.md"
 
 
 @pytest.fixture(scope="module")

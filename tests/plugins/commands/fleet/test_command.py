@@ -97,6 +97,8 @@ def test_a_cluster_is_shown_with_what_its_backups_record(desk: Workstation) -> N
         "due": "2026-01-04T03:00:00Z",
         "lastProven": time,
         "lastVerified": time,
+        "lastTested": "2026-01-03T03:04:05Z",
+        "lastVerdict": "verified",
         "host": os.uname().nodename,
         "version": __version__,
         "size": newest.size,
