@@ -93,6 +93,12 @@ def test_without_a_status_the_time_between_the_intact_backups_is_unknown() -> No
     assert picture(only_backups([], "no answer", at(4))) is None
 
 
+def test_an_import_is_no_backup_on_the_time_line() -> None:
+    imported = Backup("a", at(1), 1, "proven", "", type="imported")
+
+    assert only_backups([imported], "no answer", at(4)).backups == ()
+
+
 def test_every_length_has_at_least_two_labels_and_at_most_five() -> None:
     lengths = [1.07**power / 86400 for power in range(300)]
 

@@ -178,19 +178,27 @@ def test_a_page_whose_console_hangs_says_so_and_is_not_green(machine: Machine) -
 @pytest.mark.long
 def test_figures_that_cannot_be_read_again_are_not_green(machine: Machine) -> None:
     flags = (*tokens(machine.folder), "--refresh=5")
+    cache = machine.environment["XDG_CACHE_HOME"] = str(machine.folder / "cache")
     with started(machine.environment, *flags) as console, browsing(console) as page:
         page.goto("/")
         with machine.holding():
+            shutil.rmtree(cache)  # a cached listing needs no password
             expect(page.get_by_role("alert")).to_contain_text("The console has no current figures")
             expect(page.get_by_role("heading", level=1)).to_contain_text("It is not known")
             expect(page.locator(".clusters .state")).not_to_have_css("color", GREEN)
             inspect(page, "stale")
         expect(page.get_by_role("heading", level=1)).to_have_text("No cluster needs attention")
 
+        page.goto(PAGE)
+        (machine.folder / "config.toml").write_text("[")
+        expect(page.get_by_role("alert")).to_contain_text("its last reading has failed")
+
 
 def test_no_page_offers_what_will_not_happen(machine: Machine) -> None:
+    machine.hasteward("keep", "-c", "wiki", "--label", "<i>before the upgrade")
     with started(machine.environment, *tokens(machine.folder)) as console:
         with browsing(console) as page:
+            expect(page.locator(".hold")).to_have_text("held as <i>before the upgrade until it is released")
             expect(fact(page, "Next run")).to_have_text("none knownno timer was found")
 
             page.get_by_role("button", name="Undo").click()

@@ -124,9 +124,9 @@ def size_changes(diff: hw.Json, losses: Sequence[Loss]) -> list[SizeChange]:
 def comparable_backups(backups: Sequence[Backup]) -> list[Backup]:
     """Return the proven backups whose sizes can be compared: same repository and selection as the newest.
 
-    Whole backups, which have no note, are preferred. Recovered snapshots are left out.
+    Whole backups, which have no note, are preferred. Recovered and imported snapshots are left out.
     """
-    sized = [backup for backup in backups if not backup.expires and backup.size is not None]
+    sized = [backup for backup in backups if not backup.is_derived and backup.size is not None]
     proven = [backup for backup in sized if backup.state in {"proven", "verified", "suspect"}]
     candidates = [backup for backup in proven if not backup.note] or proven
     if not candidates:

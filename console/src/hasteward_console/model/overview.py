@@ -64,9 +64,18 @@ class Health(hw.Result):
 
 
 @dataclass(frozen=True, slots=True)
+class BackupHold(hw.Result):
+    """A hold of ``hasteward keep``. `until` is null if it lasts until it is released."""
+
+    label: str
+    until: datetime | None
+
+
+@dataclass(frozen=True, slots=True)
 class Backup(hw.Result):
     """A backup. `state` is verified, proven, unproven, suspect, differs, rejected or damaged. `note` says
-    what is special about it, and `gaps` are those of ``get backups``. Only a recovered snapshot `expires`.
+    what is special about it, and `gaps` are those of ``get backups``. Only a recovered snapshot `expires`,
+    unless it has `holds`. `type` is as in ``get backups``.
     """
 
     id: str
@@ -77,6 +86,13 @@ class Backup(hw.Result):
     note: str = ""
     gaps: tuple[hw.Json, ...] = ()
     expires: datetime | None = None
+    type: str = "backup"
+    holds: tuple[BackupHold, ...] = ()
+
+    @property
+    def is_derived(self) -> bool:
+        """Whether a recovery or an import has made it, so that it is none of the cluster's backups."""
+        return self.type in {"recovered", "imported"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -379,6 +395,8 @@ def listed_backups(data: hw.Json, repository: str) -> list[Backup]:
             note=_backup_note(row),
             gaps=tuple(row["gaps"]),
             expires=parse_time(row["expires"]),
+            type=row["type"],
+            holds=tuple(BackupHold(hold["label"], parse_time(hold["until"])) for hold in row["holds"]),
         )
         for row in data["backups"]
     ]

@@ -144,7 +144,7 @@ def only_backups(backups: Sequence[Backup], why: str, now: datetime) -> Recovera
             failed=backup.state in {"differs", "rejected"},
         )
         for backup in reversed(backups)
-        if backup.state in _WARNINGS and not backup.expires
+        if backup.state in _WARNINGS and not backup.is_derived
     ]
     if not marks:
         return Recoverable(None, (), ())

@@ -458,10 +458,10 @@ class LocalSite(Site):
     def backups(self, cluster: Cluster) -> Listing:
         """Return the cluster's backups that have been listed so far, and start the missing listings.
 
-        A cluster without a backup may still have recovered snapshots, in any repository.
+        A cluster without a backup may still have recovered or imported snapshots, in any repository.
         """
         names = cluster.protection.repositories
-        if not names and self.recovers(cluster):
+        if not names and cluster.reachable:
             names = tuple(repository.name for repository in self._repositories)
         answers = {
             name: self.peek(self.words("get backups", cluster, name))

@@ -69,9 +69,9 @@ def router(site: Site, declarations: Declarations) -> APIRouter:
 def _neighbours(series: list[Backup], snapshot: str) -> dict[str, Any]:
     """Return the backup whose id starts with `snapshot`, and the backups before and after it, for links.
 
-    `series` is newest first. Recovered snapshots, which expire, do not count as neighbours.
+    `series` is newest first. Recovered and imported snapshots do not count as neighbours.
     """
-    series = [backup for backup in series if not backup.expires or backup.id.startswith(snapshot)]
+    series = [backup for backup in series if not backup.is_derived or backup.id.startswith(snapshot)]
     for index, backup in enumerate(series):
         if backup.id.startswith(snapshot):
             later = series[index - 1] if index > 0 else None
