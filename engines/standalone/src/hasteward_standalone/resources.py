@@ -108,7 +108,7 @@ def is_remote(options: Mapping[str, Value]) -> bool:
 
 
 def saved_folders(manifest: Manifest) -> tuple[str, ...]:
-    """Return the paths of the directories in a backup."""
+    """Return the paths of the directories and single files in a backup."""
     # A backup is either a restic tree, or a stream with a tar section for each directory.
     if manifest.tree:
         return tuple(manifest.catalog["folders"])
@@ -198,9 +198,9 @@ OPTIONS = (
     OptionSpec("db_key", "Key of the client certificate, if it is not in the same file.", metavar="FILE"),
     OptionSpec(
         "path",
-        "Directory to back up with --db-type files; may be repeated.",
+        "Directory or file to back up with --db-type files; may be repeated.",
         Kind.LIST,
-        metavar="DIR",
+        metavar="PATH",
         essential_for=("backup",),
     ),
     OptionSpec(

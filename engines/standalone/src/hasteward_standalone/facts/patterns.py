@@ -201,7 +201,8 @@ def _check_pattern(pattern: str, folders: Sequence[str], *, any_name: bool) -> N
     relative_patterns: list[str] = []
     for folder in folders:
         relative_patterns += Patterns.of([pattern], folder).relative
-    if not relative_patterns:
+    # A restore can also name a single file by its full path.
+    if not relative_patterns and not (any_name and pattern in map(escaped, folders)):
         raise ValueError(f"it begins with a slash, but is not inside {' or '.join(folders)}")
     for relative in relative_patterns:
         re.compile(_path_regex(relative))

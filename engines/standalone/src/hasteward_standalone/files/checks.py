@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from hasteward import Check, CheckStatus, EngineContext, Place, check_programs
 from hasteward_standalone.facts.settings import StandaloneSettings
-from hasteward_standalone.files.collect.shell import measure
+from hasteward_standalone.files.collect.shell import filter_paths, measure
 from hasteward_standalone.files.collect.tar import find_tar
 
 _OBSTACLE_TEXTS = {
@@ -23,7 +23,11 @@ def directory_checks(context: EngineContext, where: Place, wanted: StandaloneSet
     for folder, obstacle in obstacles.items():
         # An empty directory can be saved as long as another directory has files.
         is_tolerable = obstacle == "empty" and not all_empty
-        if not obstacle or (is_tolerable and folder in wanted.may_be_empty):
+        if obstacle == "file":
+            is_readable = any(filter_paths(context, where, '[ -r "$p" ]', "/", [folder]))
+            text = f"file {folder} {'can' if is_readable else 'cannot'} be read from {where}"
+            yield Check("database", text, CheckStatus.OK if is_readable else CheckStatus.PROBLEM)
+        elif not obstacle or (is_tolerable and folder in wanted.may_be_empty):
             yield Check("database", f"directory {folder} can be read from {where}")
         else:
             status = CheckStatus.WARNING if is_tolerable else CheckStatus.PROBLEM

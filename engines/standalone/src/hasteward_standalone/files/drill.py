@@ -21,7 +21,7 @@ from hasteward import (
     ServerKind,
     capture,
 )
-from hasteward_standalone.files.collect.backup import SQLITE
+from hasteward_standalone.files.collect.backup import SINGLE_FILES, SQLITE, SavedFile
 from hasteward_standalone.files.dump import run as dumping
 from hasteward_standalone.files.inventory import TarInventory
 from hasteward_standalone.files.restore import run as restoring
@@ -41,6 +41,8 @@ class FilesScratch:
     into: Mapping[str, str]
     owned: bool
     databases: Collection[str]
+    #: the real path of each single file
+    files: Mapping[str, str]
 
     def restore(self, source: RestoreSource) -> RestoreOutcome:
         """Restore every directory of the backup into the scratch folder."""
@@ -60,7 +62,9 @@ class FilesScratch:
 
     def inventory(self) -> Inventory:
         """Return an inventory for the tars of the backup or of the scratch folder."""
-        return TarInventory(self.quarters.folder, owned=self.owned, databases=self.databases)
+        return TarInventory(
+            self.quarters.folder, owned=self.owned, databases=self.databases, files=self.files
+        )
 
 
 def start(
@@ -76,7 +80,9 @@ def start(
     into = {name: quarters.folder + name for name in saved_folders(manifest)}
     chown = capture(approving, quarters.place, ["sh", "-c", _CAN_CHOWN, "sh", quarters.folder])
     databases = manifest.catalog.get(SQLITE) or ()
-    return FilesScratch(approving, cluster, quarters, into, owned=chown.exit_status == 0, databases=databases)
+    files = {path: SavedFile(*fields).real for path, fields in manifest.catalog.get(SINGLE_FILES, {}).items()}
+    owned = chown.exit_status == 0
+    return FilesScratch(approving, cluster, quarters, into, owned=owned, databases=databases, files=files)
 
 
 FILES: Final = ServerKind(

@@ -8,6 +8,7 @@ could set owners. Of a SQLite database with a copy, only the content counts, whi
 from __future__ import annotations
 
 import os
+import posixpath
 import tarfile
 from collections.abc import Collection, Mapping
 from threading import Thread
@@ -29,15 +30,22 @@ class TarInventory:
     pipe.
     """
 
-    def __init__(self, moved: str, *, owned: bool, databases: Collection[str] = ()) -> None:
+    def __init__(
+        self,
+        moved: str,
+        *,
+        owned: bool,
+        databases: Collection[str] = (),
+        files: Mapping[str, str] | None = None,
+    ) -> None:
         """Start an empty inventory.
 
         `moved` is the scratch folder, which is removed from the start of paths so that they match the
         backup's. With `owned`, owners and modes are compared. `databases` are the SQLite files that have a
-        consistent copy.
+        consistent copy. `files` has the real path of each single file.
         """
         self._scratch_prefix = moved
-        self._reader = _Reader(owned, databases)
+        self._reader = _Reader(owned, databases, files or {})
         self._pipe: int | None = None
         self._thread: Thread | None = None
 
@@ -79,11 +87,13 @@ class TarInventory:
 class _Reader:
     """Reads the tars. It holds no reference to the inventory, so that can be freed while the thread waits."""
 
-    def __init__(self, owned: bool, databases: Collection[str]) -> None:
+    def __init__(self, owned: bool, databases: Collection[str], files: Mapping[str, str]) -> None:
         """Compare owners and modes only if `owned`, and the SQLite files in `databases` only by content."""
         self._compares_owners = owned
-        self._databases = databases
-        self._sidecars = sidecars_of(databases)
+        self._files = files
+        self._named = {real: path for path, real in files.items()}
+        self._databases = {self._named.get(name, name) for name in databases}
+        self._sidecars = sidecars_of(self._databases)
         self.things: dict[str, DumpObject] = {}
 
     def read_copy(self, pipe: int, name: str) -> None:
@@ -94,6 +104,7 @@ class _Reader:
         """
         with open(pipe, "rb") as file:
             copy = _with_content(0, file)
+        name = self._named.get(name, name)
         if name in self.things:
             self.things[name] = copy
 
@@ -109,17 +120,24 @@ class _Reader:
                 with tarfile.open(fileobj=file, mode="r|") as tar:
                     for member in tar:
                         name = member.name.removeprefix("./")
-                        if f"{folder}/{name}" in self._databases and member.isreg():
+                        if self._path(folder, name) in self._databases and member.isreg():
                             entries[name] = _with_content(0, tar.extractfile(member))
-                        elif f"{folder}/{name}" not in self._sidecars:
+                        elif self._path(folder, name) not in self._sidecars:
                             entries[name] = self._entry_digest(tar, member, entries)
             except tarfile.TarError as error:
                 entries[""] = DumpObject(hash(str(error)))
             while file.read(_CHUNK_BYTES):  # padding at the end
                 pass
         for name, entry in entries.items():
-            path = folder if name == "." else f"{folder}/{name}"
-            self.things[path] = entry
+            self.things[self._path(folder, name)] = entry
+
+    def _path(self, folder: str, name: str) -> str:
+        """Return the full path of an entry. A single file may be saved under the name of its target."""
+        if folder not in self._files:
+            return folder if name == "." else f"{folder}/{name}"
+        if name in {posixpath.basename(folder), posixpath.basename(self._files[folder])}:
+            return folder
+        return f"{folder}-{name.rpartition('-')[2]}"
 
     def _entry_digest(
         self, tar: tarfile.TarFile, member: tarfile.TarInfo, earlier_entries: Mapping[str, DumpObject]

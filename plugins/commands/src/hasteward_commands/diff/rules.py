@@ -70,12 +70,12 @@ def catalog_numbers(manifest: Manifest, statistic: Statistic) -> Numbers:
 
 
 def display_path(path: str, manifests: Iterable[Manifest]) -> str:
-    """Translate a path in a snapshot to a path that starts with the name of its backed-up directory.
+    """Translate a path in a snapshot to a path that starts with the name of its backed-up directory or file.
 
     Returns "" if the path is in none of the manifests' directories.
     """
     for manifest in manifests:
         for name, stored_path in DumpCatalog(manifest.catalog).directories.items():
-            if path.startswith(f"{stored_path}/"):
+            if f"{path}/".startswith(f"{stored_path}/"):
                 return name + path.removeprefix(stored_path)
     return ""

@@ -2,16 +2,19 @@
 
 A stream has a tar for each directory. A tree has the directories where they were, with links resolved. Both
 have SQLite databases twice: as they were read, and as the consistent copy that takes their place.
+A single file is saved like a directory, but its tar has only the file and its SQLite logs.
 """
 
 from __future__ import annotations
 
+import contextlib
 import io
 import posixpath
 import tarfile
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from typing import NamedTuple
 
 from hasteward import (
     InvalidInput,
@@ -31,6 +34,8 @@ FILES, SQLITE = "files", "sqlite"
 EMPTY = "empty"
 #: the key of the catalog for some of the pipes and devices in each directory of a tree
 DEVICES = "devices"
+#: the key of the catalog for the paths that are files, each with the fields of `SavedFile`
+SINGLE_FILES = "single_files"
 _CHUNK_BYTES = 256 * 1024
 #: restic reads about as much in the time that it takes to start
 _BYTES_PER_START = 32 * 1024 * 1024
@@ -69,8 +74,16 @@ class TarEntry:
 END_OF_TAR = bytes(tarfile.RECORDSIZE)
 
 
+class SavedFile(NamedTuple):
+    """A single file: its path with links resolved, its length, and the suffixes of the logs that it needs."""
+
+    real: str
+    size: int
+    logs: Sequence[str]
+
+
 class DirectoryBackup:
-    """A backup of directories, opened for reading.
+    """A backup of directories and single `files`, opened for reading.
 
     `sizes` has the size of each directory, and `copies` the length of each SQLite database's consistent copy.
     """
@@ -81,10 +94,21 @@ class DirectoryBackup:
         self.catalog = source.manifest.catalog
         self.tree = source if isinstance(source, TreeSource) else None
         # older backups have the name of a directory as it was typed
-        self._sections = {folder_name(section.name): section for section in source.manifest.sections}
-        streamed = {name: section.length for name, section in self._sections.items() if section.kind == FILES}
-        self.sizes: dict[str, int] = self.catalog["folders"] if self.tree else streamed
+        sections = source.manifest.sections
+        self._tars = {folder_name(section.name): section for section in sections if section.kind == FILES}
+        self._sections = self._tars | {
+            section.name: section for section in sections if section.kind == SQLITE
+        }
+        streamed = {name: section.length for name, section in self._tars.items()}
+        sizes: dict[str, int] = self.catalog["folders"] if self.tree else streamed
+        self.files = {path: SavedFile(*fields) for path, fields in self.catalog.get(SINGLE_FILES, {}).items()}
+        self.sizes = {name: size for name, size in sizes.items() if name not in self.files}
         self.copies: dict[str, int] = self.catalog.get(SQLITE) or {}
+
+    @property
+    def paths(self) -> list[str]:
+        """The saved directories and single files."""
+        return [*self.sizes, *self.files]
 
     def databases(self, folder: str) -> list[str]:
         """Return the relative paths of the SQLite databases in `folder` that have a consistent copy."""
@@ -92,7 +116,7 @@ class DirectoryBackup:
 
     def place(self, name: str) -> str:
         """Return the path at which the restic tree stores a directory, or the copy of a SQLite database."""
-        return str(self.catalog["directories"].get(name) or self.catalog["copies"][name])
+        return str(self.catalog["copies" if name in self.copies else "directories"][name])
 
     def sections(self, names: Collection[str]) -> Iterator[tuple[Section, SectionBytes]]:
         """Read the named directories and SQLite copies from a backup that is a stream of sections.
@@ -143,6 +167,35 @@ class DirectoryBackup:
     def entries(self, folder: str, chunks: Chunks) -> Iterator[TarEntry]:
         """Yield the entries in the tar of `folder`. Read each entry's content before requesting the next."""
         return _entries(folder, self.place(folder).lstrip("/") if self.tree else ".", chunks)
+
+    def file_entries(self, path: str, name: str) -> Iterator[TarEntry]:
+        """Yield a single file and its logs under this `name`. A database has its consistent copy's content.
+
+        Read each entry's content before requesting the next.
+        """
+        real, _, logs = self.files[path]
+        folder, saved_name = posixpath.split(real)
+        names = {saved_name + suffix: name + suffix for suffix in ("", *logs)}
+        copy = [real] if real in self.copies else []
+        with contextlib.ExitStack() as stack:
+            chunks: Chunks
+            if self.tree:
+                chunks = stack.enter_context(self.tree.read_path(folder))
+                copies = self.read(copy)
+            else:
+                keys = [self._tars[path].key, *(self._sections[name].key for name in copy)]
+                copies = ((section.name, content) for section, content in self.source.read(keys))
+                _, chunks = next(copies)
+            database = None
+            for entry in _entries(path, folder.lstrip("/") if self.tree else ".", chunks):
+                if entry.path in names and copy:
+                    database = entry.header
+                elif entry.path in names:
+                    yield replace(entry, path=names[entry.path])
+            for _, content in copies:
+                assert database  # noqa: S101  a backup that lacks the file has failed
+                database.size = self.copies[real]
+                yield TarEntry(name, "", database, content)
 
     def repacked(
         self,

@@ -33,16 +33,32 @@ def _is_at_or_below(path: str, folder: str) -> bool:
 
 def _items(saved: DirectoryBackup, path: str, *, recursive: bool) -> Iterator[Item]:
     """Yield the listing for `path`, from the saved directories that contain it or lie below it."""
-    roots = sorted(root for root in saved.sizes if _is_at_or_below(root, path) or _is_at_or_below(path, root))
+    roots = sorted(root for root in saved.paths if _is_at_or_below(root, path) or _is_at_or_below(path, root))
     if path and roots and not _is_at_or_below(path, roots[0]):
-        yield Item(path, "directory", (path,), opens=True, note="only directories in it were saved")
+        yield Item(path, "directory", (path,), opens=True, note="only some paths in it were saved")
     for root in roots:
+        if root in saved.files:
+            yield _file_item(saved, root)
+            continue
         folder = _DirectoryListing(saved, root)
         yield folder.root_item()
         if _is_at_or_below(path, root):
             yield from folder.items(path, recursive=recursive)
         elif recursive:
             yield from folder.items(root, recursive=True)
+
+
+def _file_item(saved: DirectoryBackup, path: str) -> Item:
+    """Return the item for a single file, with the options that restore it alone."""
+    real, size, _ = saved.files[path]
+    if saved.tree:
+        nodes = list(saved.tree.list_path(real))
+    else:
+        nodes = [_node_from_tar_header(path, entry.header) for entry in saved.file_entries(path, "")]
+    modified = nodes[-1].modified
+    return Item(
+        path, "file", (path,), size, "file", modified=modified, restore={"path": (path,)}, offers=_INTO
+    )
 
 
 class _DirectoryListing:
@@ -55,7 +71,7 @@ class _DirectoryListing:
         # A restore refuses an --exclude-path that is in none of its directories. So if an exclusion of the
         # backup lies outside `root`, the restore has to name all saved directories.
         restores_alone = all(Patterns.of([pattern], root) for pattern in saved.source.manifest.excluded)
-        self._paths = (root,) if restores_alone else tuple(saved.sizes)
+        self._paths = (root,) if restores_alone else tuple(saved.paths)
         self._sqlite_saved_as_files = set(saved.catalog.get("sqlite_as_files") or ())
 
     def root_item(self) -> Item:

@@ -9,6 +9,7 @@ from datetime import datetime
 from typing import NamedTuple
 
 from hasteward import EngineContext, LiveData, LostData, Place, RestoreSource, download
+from hasteward_standalone.files.collect.backup import DirectoryBackup
 from hasteward_standalone.files.collect.contents import contents
 from hasteward_standalone.files.collect.parents import from_top
 from hasteward_standalone.files.collect.scripts import reading_argv
@@ -16,10 +17,12 @@ from hasteward_standalone.files.collect.shell import PREFIX, filter_paths, measu
 from hasteward_standalone.files.collect.tar import find_tar
 from hasteward_standalone.resources import saved_folders
 
-_LIST = f"""cd -- "$1" && find . -name '{PREFIX}*' -prune -o -type f -exec stat -c '%s %Y %Z %W %n' {{}} +"""
+_LIST = f"""[ -d "$1" ] || exec stat -L -c '%s %Y %Z %W ./' -- "$1"
+cd -- "$1" && find . -name '{PREFIX}*' -prune -o -type f -exec stat -c '%s %Y %Z %W %n' {{}} +"""
 #: a name may have line breaks, so it ends where the next file begins
 _FILE = re.compile(r"(\d+) (-?\d+) (\d+) (\S+) \.(/.*?)\n(?=\d+ -?\d+ \d+ \S+ \./|\Z)", re.DOTALL)
-_HAS_NEWER_FILE = """find "$p/" -name '{prefix}*' -prune -o -type f -exec stat -c %Y {{}} + 2>/dev/null |
+_HAS_NEWER_FILE = """[ ! -d "$p" ] || p=$p/
+find "$p" -name '{prefix}*' -prune -o -type f -exec stat -c %Y {{}} + 2>/dev/null |
   (while read -r modified; do [ "$modified" -le {time} ] || exit 0; done; exit 1)"""
 _IS_GONE = '[ ! -e "$p" ] && [ ! -L "$p" ]'
 
@@ -83,10 +86,11 @@ def _compare_folder(
     if no saved file has changed.
     """
     obstacle = measure(context, where, folder, sized=False).obstacle
+    is_file = folder in DirectoryBackup(source).files
     if obstacle == "empty" and may_be_empty:
         return LiveData(is_empty=False, is_original=True)
     if obstacle in {"absent", "empty"}:
-        return LiveData(is_empty=True, missing=(f"the files of {folder}",))
+        return LiveData(is_empty=True, missing=(folder if is_file else f"the files of {folder}",))
     live = _live_files(context, where, folder)
     backed_up = _end_of(source)
     new_files = {path: file.size for path, file in live.items() if file.changed >= backed_up}
@@ -145,7 +149,7 @@ def _with_gone_directories(
 
 
 def _live_files(context: EngineContext, where: Place, folder: str) -> dict[str, _LiveFile]:
-    """Return the regular files below `folder` by their absolute paths."""
+    """Return the regular files below `folder`, or a single file, by their absolute paths."""
     output = bytearray()
     what = f"the list of the files in {folder}"
     algorithm = find_tar(context, where).algorithm
@@ -154,5 +158,7 @@ def _live_files(context: EngineContext, where: Place, folder: str) -> dict[str, 
     files = {}
     for size, modified, changed, born, name in listed:
         created = born if born.isdigit() and int(born) else changed
-        files[folder + name] = _LiveFile(int(size), int(modified), int(changed), int(created))
+        files[folder + name.removesuffix("/")] = _LiveFile(
+            int(size), int(modified), int(changed), int(created)
+        )
     return files

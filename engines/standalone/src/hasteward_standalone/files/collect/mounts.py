@@ -7,7 +7,7 @@ every directory above one, stays in place, and its entries are replaced one by o
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from pathlib import PurePosixPath
 
@@ -60,6 +60,11 @@ class DirectoryParts:
     def volumes(self) -> tuple[str, ...]:
         """The volumes inside the directory."""
         return tuple(part.path for part in self.parts if part.volume)
+
+    def limited_to(self, names: Collection[str]) -> DirectoryParts:
+        """Return the one part in which the files with these names are swapped."""
+        left = tuple(path for path in self.left if path.removeprefix(f"{self.folder}/") in names)
+        return DirectoryParts(self.folder, (DirectoryPart(self.folder, "", volume=False),), left)
 
     @property
     def mounts(self) -> tuple[str, ...]:

@@ -7,7 +7,7 @@ found through links, bind mounts and containers of this machine.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -56,6 +56,12 @@ else
   walk .
 fi
 [ $? -le 1 ]"""
+#: the same for some entries of the directory
+_SEARCH_ENTRIES = rf"""printf '%s\0' "$(cat {BOOT_ID_FILE} 2>/dev/null)"
+[ -d "$1" ] || exit 0
+cd -- "$1" && shift || exit
+{{ {_LOOK}
+}} 2>/dev/null"""
 _ABOVE = rf"""cd -P -- "$1" 2>/dev/null || exit 0
 d=$PWD
 while [ -n "$d" ]; do
@@ -93,17 +99,21 @@ class SearchResult:
         return sorted(path for path in paths if not any(path.startswith(f"{other}/") for other in paths))
 
 
-def search(context: EngineContext, where: Place, folder: str) -> SearchResult:
+def search(context: EngineContext, where: Place, folder: str, only: Sequence[str] = ()) -> SearchResult:
     """Search `folder` for repositories, hasteward's own files, and subdirectories that were restored.
 
     A restore must leave the repositories and hasteward's files in place, and must respect the locks and
-    records in those subdirectories. `folder` may be missing. Symbolic links are not followed.
+    records in those subdirectories. `folder` may be missing. Symbolic links are not followed. With `only`,
+    just the files of these names are looked at.
     """
     own_files = dict(_inodes_and_names(context.own_paths())) if isinstance(where, HostRef) else {}
     # A folder named "keys" may be part of a restic repository.
     names = sorted({"keys", RECORD, SWAP_MARKER, *own_files.values()} - {""})
     tests = _find_tests(names, own_files)
-    output = script_output(context, where, _SEARCH, folder, _LOOK, f"/{'/'.join(names)}/", *tests)
+    if only:
+        output = script_output(context, where, _SEARCH_ENTRIES, folder, *(f"./{name}" for name in only))
+    else:
+        output = script_output(context, where, _SEARCH, folder, _LOOK, f"/{'/'.join(names)}/", *tests)
     boot_id, *fields, _ = output.split("\0")
     with contextlib.suppress(OSError):
         if boot_id and boot_id != Path(BOOT_ID_FILE).read_text(encoding="ascii").strip():

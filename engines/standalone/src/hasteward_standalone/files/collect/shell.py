@@ -60,7 +60,8 @@ wipe() {
 }
 """
 #: a volume that was just formatted has lost+found, and is empty all the same
-_MEASURE = """[ -d "$1" ] || { echo absent; exit 0; }
+_MEASURE = """[ ! -f "$1" ] || { echo file; exit 0; }
+[ -d "$1" ] || { echo absent; exit 0; }
 [ -e "$1/$2" ] && { echo swapping; exit 0; }
 l=$(ls -A -- "$1") || exit 1
 [ -n "$(printf '%s\\n' "$l" | LC_ALL=C grep -v -e "^$3" -e '^lost+found$')" ] || { echo empty; exit 0; }
@@ -176,7 +177,7 @@ class Measurement(NamedTuple):
     """The size of a directory in bytes, and what prevents its backup."""
 
     size: int
-    #: ``absent``, ``swapping`` or ``empty``; "" if the directory has entries and can be saved
+    #: ``absent``, ``file``, ``swapping`` or ``empty``; "" if the directory has entries and can be saved
     obstacle: str
 
 
@@ -185,7 +186,7 @@ def measure(context: EngineContext, where: Place, folder: str, *, sized: bool = 
     size_flag = "sized" if sized else ""
     answer = capture(context, where, reading_argv(_MEASURE, folder, SWAP_MARKER, PREFIX, size_flag))
     output = answer.stdout.decode().strip()
-    if output in {"absent", "swapping", "empty"}:
+    if output in {"absent", "file", "swapping", "empty"}:
         return Measurement(size=0, obstacle=output)
     if not output.isdigit():
         raise RunFailed(f"{folder} in {where} cannot be read: {answer.stderr.strip()}", code="files.unread")

@@ -49,8 +49,9 @@ fi
 
 #: A file that is removed during the backup is ignored, as is a directory whose entries change. A file that
 #: changes while it is read is named on a line ``changed: NAME``; other implementations than GNU tar do not
-#: notice, so there it is every file that was written since tar began. The locale's character set is kept, for
-#: file names. With the trap, a terminated shell reaps tar, as `hasteward_kit.streams.wrapper` demands.
+#: notice, so there it is every file of the last argument that was written since tar began. The locale's
+#: character set is kept, for file names.
+#: With the trap, a terminated shell reaps tar, as `hasteward_kit.streams.wrapper` demands.
 READ = r"""trap 'exit 143' TERM
 cd -- "$1" && shift || exit
 LC_CTYPE=${LC_ALL:-${LC_CTYPE:-${LANG:-}}} LC_COLLATE=C LC_MESSAGES=C
@@ -62,7 +63,8 @@ said=$(exec tar "$@" 2>&1 >&3 3>&-)
 status=$?
 exec 3>&-
 case $status:$said in 0:* | [12]:?*) ;; *) printf '%s\n' "$said" >&2; exit "$status" ;; esac
-[ "$1" = --format=posix ] || find . -type f -exec stat -c '%Y %n' {} + 2>/dev/null |
+for last; do :; done
+[ "$1" = --format=posix ] || find "$last" -type f -exec stat -c '%Y %n' {} + 2>/dev/null |
   awk -v begun="$begun" '$1 > begun { sub(/^[0-9]+/, "changed:"); print }' >&2
 printf '%s\n' "$said" | {
   failed=

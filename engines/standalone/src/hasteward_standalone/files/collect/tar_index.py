@@ -34,12 +34,12 @@ class TarIndex:
         self._extension: tuple[bytes, int] | None = None
         #: what extended headers say about the next entry
         self._overrides: dict[bytes, bytes] = {}
-        self._has_ended = False
+        self.has_ended = False
 
     def write(self, data: bytes | memoryview) -> None:
         """Read the next bytes of the tar."""
         position = 0
-        while position + self._skipped < len(data) and not self._has_ended:
+        while position + self._skipped < len(data) and not self.has_ended:
             position += self._skipped
             self._skipped = 0
             piece = data[position : position + self._wanted - len(self._buffer)]
@@ -49,7 +49,7 @@ class TarIndex:
                 try:
                     self._read(bytes(self._buffer))
                 except ValueError, OverflowError:
-                    self._has_ended = True
+                    self.has_ended = True
                 self._buffer.clear()
         self._skipped -= len(data) - position
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from hasteward import EngineContext, Place
@@ -12,15 +12,20 @@ from hasteward_standalone.files.collect.outline import Outline
 from hasteward_standalone.files.collect.owners import OWNERS, USER, Accounts, is_container, owner_ids_by_name
 from hasteward_standalone.files.collect.parents import PARENTS, UNREAD_ACL, read_permissions
 from hasteward_standalone.files.collect.shell import printable_name
+from hasteward_standalone.files.dump.single_files import SingleFile
 
 #: the manifest is read into memory
 _MAX_DEVICES = 100
 
 
-def access_catalog(context: EngineContext, where: Place, outlines: Mapping[str, Outline]) -> dict[str, Any]:
-    """Return the catalog's entries for the parents of the directories, their owners, and their devices."""
-    parents = read_permissions(context, where, list(outlines))
-    catalog: dict[str, Any] = {PARENTS: {name: list(map(list, found)) for name, found in parents.items()}}
+def access_catalog(
+    context: EngineContext, where: Place, outlines: Mapping[str, Outline], files: Sequence[SingleFile]
+) -> dict[str, Any]:
+    """Return the catalog's entries for the parents of the saved paths, their owners, and their devices."""
+    found = read_permissions(context, where, [*outlines, *(file.folder for file in files)])
+    parents = {name: found[name] for name in outlines} | {file.path: found[file.folder] for file in files}
+    outlines = {**outlines, **{file.path: Outline(owners=file.owners) for file in files}}
+    catalog: dict[str, Any] = {PARENTS: {name: list(map(list, chain)) for name, chain in parents.items()}}
     owners: set[tuple[int, int]] = set()
     for name, outline in outlines.items():
         owners |= outline.owners

@@ -125,6 +125,16 @@ class Comparison:
         self._earlier = earlier
         self._may_be_empty = may_be_empty
         self._directories: dict[str, MeasuredDirectory] = {}
+        #: the bytes of data in each single file, and in those of them that have a consistent copy
+        self._files: dict[str, int] = {}
+        self._copied_files: dict[str, int] = {}
+
+    def add_file(self, path: str, size: int, used: int | None) -> None:
+        """Count a single file. `used` are the bytes of data in its consistent copy, if it has one."""
+        self._files[path] = size if used is None else used
+        self._copied_files.pop(path, None)
+        if used is not None:
+            self._copied_files[path] = used
 
     def conclude(self, proof: DumpProof) -> DumpProof:
         """Report volumes that have lost their files, and links that have replaced saved data.
@@ -147,6 +157,7 @@ class Comparison:
                 links += [f"{name}/{link}" for link in usage.links]
                 samples |= usage.samples
         exclusions = {name: directory.exclude for name, directory in self._directories.items()}
+        exclusions |= dict.fromkeys(self._files, Patterns())
         catalog = {**proof.catalog, VOLUMES: volumes, VOLUME_STATES: states, "samples": samples}
         sizes = self._file_sizes(proof)
         catalog[LINKS] = check_links(
@@ -154,12 +165,12 @@ class Comparison:
         )
         may_shrink = list(self._may_be_empty)
         databases = {name for directory in self._directories.values() for name in directory.databases}
-        if databases and sizes:
-            folders = sum(sizes[name] for name in self._directories)
+        if (databases or self._copied_files) and sizes:
+            folders = sum(sizes[name] for name in (*self._directories, *self._files))
             used = {name: size for one in self._directories.values() for name, size in one.used.items()}
-            catalog[DATA_BYTES] = folders + sum(used.values())
+            catalog[DATA_BYTES] = folders + sum((used or self._copied_files).values())
             previous = self._previous()
-            if previous and DATA_BYTES not in previous.manifest.catalog:
+            if databases and previous and DATA_BYTES not in previous.manifest.catalog:
                 free = {name: length - used[name] for name, length in proof.catalog[SQLITE].items()}
                 corrected = self._corrected(previous, databases, sizes, free)
                 catalog["earlier_sizes"] = {previous.manifest.run: corrected}
@@ -187,7 +198,7 @@ class Comparison:
     def _file_sizes(self, proof: DumpProof) -> dict[str, int]:
         """Return the size of each directory and of its top-level entries; empty if any was not measured."""
         streamed = {section.name: section.length for section in proof.sections if section.kind == FILES}
-        sizes: dict[str, int] = {}
+        sizes = dict(self._files)
         for name, directory in self._directories.items():
             if not directory.is_measured:
                 return {}

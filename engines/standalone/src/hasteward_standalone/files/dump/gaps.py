@@ -51,19 +51,21 @@ def check_servers(context: EngineContext, where: Place, folder: str, outline: Ou
         )
 
 
-def check_attributes(context: EngineContext, where: Place, folder: str, exclude: Patterns) -> None:
-    """Report a gap if files in `folder` have attributes that another tar than GNU's drops."""
+def check_attributes(
+    context: EngineContext, where: Place, folder: str, exclude: Patterns, only: str = ""
+) -> None:
+    """Report a gap if files in `folder`, or `only` one, have attributes that only GNU tar saves."""
+    subject = f"{folder}/{only}" if only else folder
     lacks = f"the tar in {where} does not save ACLs, extended attributes or capabilities"
-    paths = files_with_attributes(context, where, folder)
+    paths = files_with_attributes(context, where, folder, only)
     if paths is None:
-        text = (
-            f"{lacks}, and without python3 there it is not known whether {folder} has any; GNU tar saves them"
-        )
+        unknown = f"without python3 there it is not known whether {subject} has any"
+        text = f"{lacks}, and {unknown}; GNU tar saves them"
         context.reporter.emit(Warned("files.plain_tar", text))
     elif names := [printable_name(f"{folder}/{path}") for path in sorted(paths) if not exclude.matches(path)]:
         hint = "install GNU tar there (apk add tar), or back the directory up from its host"
         text = f"{lacks}, which these have: {some_of(names)}"
-        context.reporter.emit(Gap("files.attributes", text, subject=folder, hint=hint))
+        context.reporter.emit(Gap("files.attributes", text, subject=subject, hint=hint))
 
 
 class VolumeState(TypedDict):

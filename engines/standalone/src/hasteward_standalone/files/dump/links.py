@@ -144,13 +144,15 @@ def _report_outside_data(
             f" {some_of([*map(printable_name, links)])}"
         )
         subject = names[0] if len(names) == 1 else printable_name(folder)
-        hint = f"{_how_to_save(folder, saved)}; if it needs no backup here, accept the gap"
+        is_one_file = len(names) == 1 and folder not in unsaved and folder != "/"
+        how = f"add --path {shlex.quote(names[0])}" if is_one_file else _how_to_save(folder, saved)
+        hint = f"{how}; if it needs no backup here, accept the gap"
         # It is not `missing`, because that says that an earlier backup has the data.
         context.reporter.emit(Gap("files.symlink", text, subject=subject, hint=hint))
 
 
 def _how_to_save(folder: str, saved: Collection[str]) -> str:
-    """Return how to save data in `folder`. A --path is a directory, but not / and not inside another."""
+    """Return how to save data in `folder`. A --path is not / and not inside another."""
     move = "move the data into a saved directory"
     if folder == "/":
         return move

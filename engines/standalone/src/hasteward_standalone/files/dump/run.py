@@ -1,9 +1,10 @@
-"""Saves directories: on this machine as a tree that restic reads itself, elsewhere as a tar for each."""
+"""Saves directories and files: here as a tree that restic reads itself, elsewhere as a tar for each."""
 
 from __future__ import annotations
 
 import contextlib
 import os
+import posixpath
 import shlex
 import stat
 import time
@@ -47,7 +48,7 @@ from hasteward_standalone.collect.location import is_here
 from hasteward_standalone.facts.patterns import Patterns, escaped
 from hasteward_standalone.files.collect import sqlite
 from hasteward_standalone.files.collect.acl import acl_owners
-from hasteward_standalone.files.collect.backup import EMPTY, FILES, SQLITE
+from hasteward_standalone.files.collect.backup import EMPTY, FILES, SINGLE_FILES, SQLITE, SavedFile
 from hasteward_standalone.files.collect.host_path import host_paths
 from hasteward_standalone.files.collect.listing import FileStatus, Finder, local_files
 from hasteward_standalone.files.collect.mounts import LOST_AND_FOUND, DirectoryParts, find_parts
@@ -76,6 +77,13 @@ from hasteward_standalone.files.dump.gaps import (
     check_servers,
     exclude_option,
     last_backup,
+)
+from hasteward_standalone.files.dump.single_files import (
+    SingleFile,
+    find_single_files,
+    look_at,
+    survey_files,
+    vanished_error,
 )
 from hasteward_standalone.files.plan.scope import SIDECARS, sidecars_of
 from hasteward_standalone.files.plan.undo import all_leftovers, interrupted_undo
@@ -117,6 +125,11 @@ class _Folder:
         """Whether the directory has nothing to save: it has no entries, or all its files are excluded."""
         return not self.has_entries or bool(self.excluded and not self.has_files)
 
+    @property
+    def full_databases(self) -> list[str]:
+        """The full paths of its SQLite databases."""
+        return [f"{self.name}/{path}" for path in self.databases]
+
     def excluded_logs(self, copied: Collection[str] = ()) -> list[str]:
         """Return the SQLite WALs and journals that must be saved although they match an exclusion.
 
@@ -153,6 +166,8 @@ def dump(
 ) -> DumpProof:
     """Back up directories: as a restic tree if they are local and `trees` is given, otherwise as tars.
 
+    Some of the `folders` may be single files, to which no exclusion applies.
+
     If files are moved or rewritten meanwhile, the backup is repeated once. Without `databases`, the
     directories are assumed to be idle, and SQLite databases are saved as ordinary files. Without `previous`,
     nothing is compared with the last backup.
@@ -162,8 +177,10 @@ def dump(
     """
     tar = find_tar(context, where)
     trees = trees if is_here(where) else None
-    mounted = [find_parts(context, where, name) for name in folders]
+    single_files = find_single_files(context, where, folders)
+    mounted = [find_parts(context, where, name) for name in folders if name not in single_files]
     paths = [part.path for parts in mounted for part in parts.parts]
+    paths += dict.fromkeys(map(posixpath.dirname, single_files.values()))
     earlier_runs = _finished_runs(context, where, paths)
 
     def survey(changes: Changes) -> list[_Folder]:
@@ -180,22 +197,24 @@ def dump(
 
     changes = Changes(context, where)
     surveyed = survey(changes)
+    files = survey_files(context, where, single_files, changes, databases=databases)
     if nested := _restored_subdirectories(context, where, surveyed, walked=bool(trees)):
         earlier_runs |= _finished_runs(context, where, nested)
-    _check_empty(context, where, surveyed, may_be_empty, earlier)
+    _check_empty(context, where, surveyed, may_be_empty, earlier, has_files=bool(files))
     _warn_of_unmatched_patterns(context, surveyed, exclude)
-    if not context.approve(_plan(cluster, where, surveyed, exclude)):
+    if not context.approve(_plan(cluster, where, surveyed, files, exclude)):
         return DumpProof(str(where), "", (), planned_only=True)
     end_orphans(context, where)
-    context.reporter.emit(Progress("dump", 0, about=sum(folder.size for folder in surveyed)))
+    size = sum(folder.size for folder in surveyed) + sum(file.status.size for file in files)
+    context.reporter.emit(Progress("dump", 0, about=size))
     for folder in surveyed:
         _check_gaps(context, where, folder)
-        if databases and not (tar.gnu or trees):
-            check_attributes(context, where, folder.name, folder.exclude)
+    if databases and not (tar.gnu or trees):
+        _check_all_attributes(context, where, surveyed, files)
     comparison = Comparison(context, where, previous, earlier, may_be_empty) if previous else None
     writer = SectionWriter(context, sink, tar.algorithm)
     for is_last_attempt in (False, True):
-        saving = _BackupPass(context, where, surveyed, comparison, changes)
+        saving = _BackupPass(context, where, surveyed, comparison, changes, files=files)
         proof = saving.as_tree(trees, tar.algorithm) if trees else saving.as_stream(writer, tar)
         nested = _restored_subdirectories(context, where, surveyed, walked=bool(trees))
         _require_no_restore(context, where, paths + nested, earlier_runs)
@@ -208,10 +227,11 @@ def dump(
         )
         changes = Changes(context, where)
         surveyed = survey(changes)
-        _check_empty(context, where, surveyed, may_be_empty, earlier)
+        files = survey_files(context, where, single_files, changes, databases=databases)
+        _check_empty(context, where, surveyed, may_be_empty, earlier, has_files=bool(files))
     saving.report()
     access = (
-        access_catalog(context, where, {folder.name: folder.outline for folder in surveyed})
+        access_catalog(context, where, {folder.name: folder.outline for folder in surveyed}, files)
         if databases
         else {}
     )
@@ -241,9 +261,9 @@ def _inspect_folder(
     """
     name = parts.folder
     size, obstacle = measure(context, where, name, sized=measured)
-    if obstacle == "absent":
+    if obstacle in {"absent", "file"}:
         raise InvalidInput(
-            f"there is no directory {name} in {where}",
+            f"there is no directory or regular file {name} in {where}",
             hint="mount its volume, or correct the path",
             code="files.absent",
         )
@@ -348,15 +368,18 @@ def _check_empty(
     folders: Sequence[_Folder],
     allowed: Collection[str],
     earlier: Earlier | None,
+    *,
+    has_files: bool,
 ) -> None:
     """Raise Refused if all directories are empty, or if an empty directory had files in its last backup.
 
     Such a backup would hide a data loss. `earlier` finds a directory's backups; without it, an empty
     directory is refused too. A directory that is not known to have had files gets only a warning. The
     `allowed` directories (``--may-be-empty``) pass silently, as long as another directory has files.
+    `has_files` says that the backup has single files too.
     """
     empty = [folder for folder in folders if folder.is_empty]
-    all_empty = len(empty) == len(folders)
+    all_empty = len(empty) == len(folders) and not has_files
     for folder in empty:
         name = folder.name
         if folder.has_entries:
@@ -390,6 +413,15 @@ def _check_gaps(context: EngineContext, where: Place, folder: _Folder) -> None:
     check_servers(context, where, name, folder.outline)
 
 
+def _check_all_attributes(
+    context: EngineContext, where: Place, folders: Sequence[_Folder], files: Sequence[SingleFile]
+) -> None:
+    for folder in folders:
+        check_attributes(context, where, folder.name, folder.exclude)
+    for file in files:
+        check_attributes(context, where, file.folder, Patterns(), only=file.name)
+
+
 def _warn_of_unmatched_patterns(
     context: EngineContext, folders: Sequence[_Folder], exclude: Sequence[str]
 ) -> None:
@@ -403,7 +435,13 @@ def _excludes_anything(pattern: str, folder: _Folder) -> bool:
     return any(patterns.matches(path) for path in folder.excluded)
 
 
-def _plan(cluster: ClusterRef, where: Place, folders: Sequence[_Folder], exclude: Sequence[str]) -> Plan:
+def _plan(
+    cluster: ClusterRef,
+    where: Place,
+    folders: Sequence[_Folder],
+    files: Sequence[SingleFile],
+    exclude: Sequence[str],
+) -> Plan:
     """Return the plan that is shown before the directories are backed up."""
     steps = []
     databases = []
@@ -411,6 +449,9 @@ def _plan(cluster: ClusterRef, where: Place, folders: Sequence[_Folder], exclude
         size = "empty" if folder.is_empty else f"{rounded_size(folder.size)} on disk"
         steps.append(Step(f"save {folder.name} ({size})"))
         databases += [printable_name(f"{folder.name}/{path}") for path in folder.databases]
+    for file in files:
+        steps.append(Step(f"save {file.path} ({rounded_size(file.status.size)})"))
+        databases += [file.path] if file.is_database else []
     if databases:
         steps.append(Step(f"copy through SQLite: {some_of(databases)}"))
     notes = ["files are read one after the other, so they are not all of the same moment"]
@@ -447,7 +488,12 @@ class _BackupPass:
         folders: Sequence[_Folder],
         comparison: Comparison | None,
         changes: Changes,
+        *,
+        files: Sequence[SingleFile],
     ) -> None:
+        self._files = files
+        #: the length of each single file after it was read
+        self._lengths: dict[str, int] = {}
         self._context = context
         self._where = where
         self._folders = folders
@@ -513,16 +559,19 @@ class _BackupPass:
             exclude += [f"{escaped(real[folder.name])}/{pattern}" for pattern in patterns]
         with contextlib.ExitStack() as stack:
             scratch = ""
-            if any(folder.databases for folder in self._folders):
+            if any(folder.databases for folder in self._folders) or self._single_databases:
                 made = stack.enter_context(scratch_folder(self._context, "", 0, as_root=True))
                 scratch = os.path.realpath(made.folder)
             for folder in self._folders:
                 copier = Copier(self._context, algorithm, partial(_scratch_file, scratch), can_overwrite=True)
-                self._copy_databases(folder, copier)
+                self._copy_databases(folder.full_databases, copier)
                 logs = (f"{real[folder.name]}/{path}" for path in folder.excluded_logs(self._copies))
                 exclude += [f"!{escaped(log)}" for log in logs]
+            copier = Copier(self._context, algorithm, partial(_scratch_file, scratch), can_overwrite=True)
+            self._copy_databases(self._single_databases, copier)
             copies = {name: scratch + name for name in self._copies}
             paths = list(real.values())
+            paths += [file.real + end for file in self._files for end in ("", *self._needed_logs(file))]
             if copies:
                 paths.append(scratch)
             self._changes.begin()
@@ -531,6 +580,8 @@ class _BackupPass:
         changed = []
         for folder in self._folders:
             changed += self._walk_again(folder, begun)
+        changed += self._files_changed_since(begun)
+        real |= {file.path: file.real for file in self._files}
 
         def list_saved() -> Iterator[int]:
             for name, stored in real.items():
@@ -542,6 +593,55 @@ class _BackupPass:
 
         catalog = self._conclude(changed, list_saved, while_read=False)
         return DumpProof(str(self._where), "", (), {**catalog, "directories": real, "copies": copies})
+
+    @property
+    def _single_databases(self) -> list[str]:
+        return [file.real for file in self._files if file.is_database]
+
+    def _needed_logs(self, file: SingleFile) -> list[str]:
+        """Return the suffixes of the logs that a single file needs, because it has no consistent copy."""
+        return [] if file.real in self._copies else file.logs
+
+    def _look_again(self, file: SingleFile) -> None:
+        """Look at a single file after it was read, for the same purposes as `_walk_again`."""
+        status = look_at(self._context, self._where, file.path, file.real).status
+        self._changes.add_after(file.folder, status, file.time)
+        self._lengths[file.path] = self._copies.get(file.real, status.size)
+        if self._comparison:
+            self._comparison.add_file(file.path, status.size, self._used.get(file.real))
+
+    def _files_changed_since(self, begun: int) -> Iterator[str]:
+        """Look at the local single files again, and yield those changed since `begun` (in ns)."""
+        for file in self._files:
+            self._look_again(file)
+            with contextlib.suppress(OSError):
+                if Path(file.real).stat().st_ctime_ns >= begun:
+                    yield file.real
+
+    def _stream_file(self, writer: SectionWriter, tar: Tar, file: SingleFile, saved: array[int]) -> bool:
+        """Write the tar of a single file, and its consistent copy. Return whether it changed meanwhile."""
+        names = []
+
+        def note(name: str, _size: int, mtime: int) -> None:
+            names.append(name)
+            saved.append(saved_as(f"{file.folder}/{name}", mtime))
+
+        argv = ["sh", "-c", READ, "sh", file.folder, *tar.create(special=False)]
+        argv += ["--no-unquote"] if tar.gnu else []
+        argv += ["--numeric-owner", "-cf", "-", *(f"./{file.name}{suffix}" for suffix in (*file.logs, ""))]
+        index = TarIndex(note)
+        stderr = writer.stream(FILES, file.path, self._where, argv, end_marker=END_MARKER, watch=index.write)
+        # tar passes over a file that has gone. The writer of a restore test does not feed the index.
+        if index.has_ended and file.name not in names:
+            raise vanished_error(file.path, self._where)
+        file.owners |= index.owners
+        if file.is_database:
+            section = partial(writer.range, SQLITE, pod=self._where)
+            self._copy_databases(
+                [file.real], Copier(self._context, tar.algorithm, section, can_overwrite=False)
+            )
+        self._look_again(file)
+        return file.name in tar.changed(stderr)
 
     def _walk_again(self, folder: _Folder, begun: int) -> list[str]:
         """Walk a directory after restic has read it, and return the files changed since `begun` (in ns).
@@ -608,6 +708,8 @@ class _BackupPass:
 
         section = partial(writer.range, SQLITE, pod=where)
         self._changes.begin()
+        # Single files come first, because each is read by itself.
+        changed += [file.real for file in self._files if self._stream_file(writer, tar, file, saved)]
         for folder in self._folders:
             argv = ["sh", "-c", READ, "sh", folder.name, *tar.create(special=folder.name in special)]
             argv += ["--numeric-owner", *(f"--exclude=./{pattern}" for pattern in folder.builtin_exclusions)]
@@ -621,7 +723,9 @@ class _BackupPass:
             folder.outline.owners |= index.owners
             paths = tar.changed(stderr)
             changed += [f"{folder.name}/{path}" for path in paths if not folder.exclude.matches(path)]
-            self._copy_databases(folder, Copier(context, tar.algorithm, section, can_overwrite=False))
+            self._copy_databases(
+                folder.full_databases, Copier(context, tar.algorithm, section, can_overwrite=False)
+            )
         # Only now, because a file may move from a later directory to an earlier one.
         for folder in self._folders:
             self._list_again(folder, tar, like_sidecars[folder.name])
@@ -634,13 +738,12 @@ class _BackupPass:
         catalog |= {"tar": GNU if tar.gnu else PLAIN, "special": special}
         return DumpProof(str(where), "", writer.sections, catalog)
 
-    def _copy_databases(self, folder: _Folder, copier: Copier) -> None:
-        """Save a consistent copy of each SQLite database in `folder`, or record why that has failed.
+    def _copy_databases(self, names: Sequence[str], copier: Copier) -> None:
+        """Save a consistent copy of each of these SQLite databases, or record why that has failed.
 
         After such a failure the backup goes on, because the database is still saved as a plain file.
         """
         context = self._context
-        names = [f"{folder.name}/{path}" for path in folder.databases]
         copier.copy(self._where, {name: name for name in names if name == printable_name(name)})
         if not is_here(self._where):
             # A container may lack SQLite or a temporary directory, while this machine reaches its volume.
@@ -663,7 +766,8 @@ class _BackupPass:
         it has a consistent copy or a gap of its own. A running server has its own gap too.
         """
         before = [folder.outline for folder in self._folders]
-        self._moved = moved_folders(self._context, self._where, before, list(self._outlines_after.values()))
+        after = list(self._outlines_after.values())
+        self._moved = moved_folders(self._context, self._where, before, after) if before else []
         self._moved += self._changes.missed(list_saved)
         databases = {*self._copies, *self._copy_failures}
         changed = sorted(set(changed) - databases - sidecars_of(databases).keys())
@@ -674,8 +778,13 @@ class _BackupPass:
         for path in rewritten:
             if not path.startswith(tuple(servers)):
                 self._rewritten.setdefault(printable_name(path.rpartition("/")[0]), []).append(path)
+        single_files = {
+            file.path: list(SavedFile(file.real, self._lengths[file.path], self._needed_logs(file)))
+            for file in self._files
+        }
         return {
-            "folders": {folder.name: folder.size for folder in self._folders},
+            **({SINGLE_FILES: single_files} if single_files else {}),
+            "folders": {folder.name: folder.size for folder in self._folders} | self._lengths,
             EMPTY: [folder.name for folder in self._folders if folder.is_empty],
             "changed": [*map(printable_name, changed[:_MAX_CHANGED_FILES])],
             _REWRITTEN: list(self._rewritten)[:_MAX_CHANGED_FILES],

@@ -67,6 +67,12 @@ def plan_access(
         path = target.path
         is_absent = states[path] == "absent"
         is_in_place = path == target.folder
+        if target.files:
+            chains = [saved_permissions(saved, file) or [] for file in target.saved_paths]
+            chains = [[ownership.renumbered(path, entry) for entry in chain] for chain in chains]
+            user = _user(context, where, path)
+            _plan_for_files(access, target, chains, found[path], state=states[path], user=user, force=force)
+            continue
         has_files = states[path] not in {"absent", "empty"}
         if is_in_place and has_files and PARENTS not in saved.catalog:
             continue  # An older backup is not searched for its parents, which have outlived it.
@@ -84,7 +90,7 @@ def plan_access(
         owners = [top.uid] if top else []
         if not lost_barriers(before, above, owners):
             continue
-        user = os.geteuid() if is_here(where) else int(script_output(context, where, "id -u", path))
+        user = _user(context, where, path)
         # Only its owner and root can change the directory itself, and a partial restore leaves it alone.
         keeps_mode = bool(target.wanted.include) or any(user not in {0, live.uid} for live in live_top)
         final_top = live_top if keeps_mode else [top] if top else []
@@ -98,3 +104,39 @@ def plan_access(
             continue
         access.closings[path] = closing_for(barriers, top, each_file=keeps_mode and not is_absent)
     return access
+
+
+def _user(context: EngineContext, where: Place, path: str) -> int:
+    return os.geteuid() if is_here(where) else int(script_output(context, where, "id -u", path))
+
+
+def _plan_for_files(
+    access: DestinationAccess,
+    target: DirectoryTarget,
+    chains: Sequence[Sequence[Permissions]],
+    live: Sequence[Permissions],
+    *,
+    state: str,
+    user: int,
+    force: bool,
+) -> None:
+    """Add to `access` what single files need. `chains` has the saved directories above each of them.
+
+    Their directory is never changed, so the files themselves are closed.
+    """
+    is_in_place = target.path == target.folder
+    created: list[Permissions] = []
+    if state == "absent" and is_in_place:
+        saved = [entry for chain in chains for entry in chain]
+        created = list(missing_parents(target.destinations[0], saved))
+    access.parents += created
+    barriers = []
+    for chain in chains:
+        before = chain or ([UNKNOWN_PARENTS] if created or not is_in_place else [])
+        barriers += lost_barriers(before, [*live, *created], [user, *(top.uid for top in chain[-1:])])
+    if not barriers:
+        return
+    if state or not is_in_place:
+        access.closings[target.path] = closing_for(barriers, None, each_file=True)
+    elif not force:
+        raise opened_parent_error(target.path, barriers[0], live)

@@ -29,7 +29,9 @@ from hasteward_standalone.files.collect.shell import (
     script_output,
 )
 from hasteward_standalone.files.facts import RestoreFolder
+from hasteward_standalone.files.plan.scope import sidecars_of
 from hasteward_standalone.files.plan.undo import caution
+from hasteward_standalone.files.restore.single_files import restored_places
 from hasteward_standalone.files.restore.site import Site, store_records
 from hasteward_standalone.files.restore.swap import scope_of
 
@@ -48,8 +50,9 @@ def list_kept(
 
     Raise RunFailed if a directory cannot be read.
     """
-    require_readable(context, where, folders)
-    listed = list(_kept_data(context, Site.read(context, where, folders, exclude)))
+    places = restored_places(context, where, folders)
+    require_readable(context, where, list(places))
+    listed = list(_kept_data(context, Site.read(context, where, places, exclude)))
     sizes = (
         script_output(context, where, _SIZES, *(data.name for data in listed)).splitlines() if listed else []
     )
@@ -62,14 +65,18 @@ def list_kept(
 def is_excluded(context: EngineContext, site: Site, path: str, folder: RestoreFolder) -> bool:
     """Return whether a kept folder in `path` has only files that this cluster excludes.
 
-    Such a folder belongs to another cluster that shares the directory.
+    Such a folder belongs to another cluster that shares the directory. Beside single files, so does every
+    folder that has anything else.
     """
-    if not site.exclude or folder.closed or site.traces[path].half:
+    names = site.files.get(path)
+    if folder.closed or not (names or (site.exclude and not site.traces[path].half)):
         return False
     try:
         scope = scope_of(context, site.where, f"{path}/{folder.name}")
     except Unproven:  # a damaged folder must still be listed, so that it can be discarded
         return False
+    if names:
+        return scope is None or bool(scope.complete) or not {*names, *sidecars_of(names)} >= set(scope.paths)
     if scope is None or not scope.paths:
         return False
     return all(site.excludes(f"{path}/{name}") for name in scope.paths)
@@ -100,7 +107,10 @@ def discard(context: EngineContext, where: Place, folders: Sequence[str], chosen
 
     Nothing is deleted if any of them belongs to an interrupted swap or contains a repository.
     """
-    with Site.read(context, where, folders).locked(context) as (locked, site):
+    with Site.read(context, where, restored_places(context, where, folders)).locked(context) as (
+        locked,
+        site,
+    ):
         require_listed(chosen, list(_kept_data(locked, site, locked=True)))
         for data in chosen:
             path, _, name = data.name.rpartition("/")

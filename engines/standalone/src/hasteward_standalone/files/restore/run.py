@@ -54,6 +54,7 @@ from hasteward_standalone.files.collect.parents import (
 from hasteward_standalone.files.collect.search import repository_above
 from hasteward_standalone.files.collect.shell import (
     RECORD,
+    filter_paths,
     measure,
     printable_name,
     run_restore_command,
@@ -73,6 +74,7 @@ from hasteward_standalone.files.restore.open_files import (
 )
 from hasteward_standalone.files.restore.ownership import Ownership
 from hasteward_standalone.files.restore.privacy import create_parent, creation_hint
+from hasteward_standalone.files.restore.single_files import file_destinations, kinds_of
 from hasteward_standalone.files.restore.site import Site, record_line, store_records
 from hasteward_standalone.files.restore.staging import DirectoryTarget, Stage, StagedDirectory
 from hasteward_standalone.files.restore.swap import (
@@ -97,6 +99,8 @@ while [ -n "$d" ] && [ ! -e "$d" ] && [ ! -L "$d" ]; do d=${d%/*}; done
 [ -d "$d/" ] && { [ "$d" = "$1" ] || [ -w "$d/" ]; } || { printf %s "${d:-/}"; exit 0; }
 df -P -k -- "$d/"
 """
+#: whether a restore of the single file $p replaces anything; the WAL may be all that is left of a database
+_HAS_REMAINS = '[ -e "./$p" ] || [ -L "./$p" ] || [ -e "./$p-wal" ]'
 
 
 def restore(
@@ -115,7 +119,8 @@ def restore(
 ) -> RestoreOutcome:
     """Restore directories: check, show the plan, extract and verify beside the live files, and swap.
 
-    `into` maps each saved directory to its destination, which is created if it is missing. Files that match
+    `into` maps each saved directory to its destination, which is created if it is missing. For a
+    single file, see `file_destinations`. Files that match
     `exclude`, or were excluded from the backup, stay as they are. A test (`is_test`) restores every file
     exactly as it was saved, into a closed scratch folder.
     """
@@ -123,10 +128,25 @@ def restore(
     tar = find_tar(context, where)
     _check_names(saved, options, list(into))
     exclude = [] if is_test else sorted({*exclude, *source.manifest.excluded})
-    site = Site.read(context, where, list(into.values()))
+    directories = {folder: path for folder, path in into.items() if folder in saved.sizes}
+    included = {path: to for path, to in into.items() if path in directories or _is_included(path, include)}
+    files = file_destinations(context, where, saved, included)
+    places = dict.fromkeys(directories.values(), ()) | {path: tuple(names) for path, names in files.items()}
+    if not places:
+        raise InvalidInput(
+            f"nothing in the snapshot matches --include-path {include[0]}",
+            hint=f"name one of its files with --path: {', '.join(saved.paths)}",
+            code="restore.no_such_file",
+        )
+    site = Site.read(context, where, places)
     site.overlap.require_free()
     targets = []
-    for folder, path in into.items():
+    for path, by_name in files.items():
+        first = next(iter(by_name.values()))
+        wanted = FileSelection(Patterns.exactly(by_name), Patterns())
+        folder = path if into[first] == first else first
+        targets.append(DirectoryTarget(folder, site.folders[path], wanted, site.staying[path], by_name))
+    for folder, path in directories.items():
         wanted = FileSelection(
             Patterns.of(include, folder), Patterns.of(exclude, folder), saved.databases(folder)
         )
@@ -134,11 +154,15 @@ def restore(
             targets.append(DirectoryTarget(folder, site.folders[path], wanted, site.staying[path]))
     ownership = Ownership()
     if not is_test:
+        destinations = directories | {path: to for to, by_name in files.items() for path in by_name.values()}
         ownership = Ownership.read(
-            context, where, saved, into, by_name=ownership_by_name, by_id=ownership_by_id
+            context, where, saved, destinations, by_name=ownership_by_name, by_id=ownership_by_id
         )
     stage = Stage(context, where, tar, saved, ownership)
-    states = {target.path: _check_target(stage, target, force=options.force) for target in targets}
+    states = {}
+    for target in targets:
+        check = _check_files if target.files else _check_target
+        states[target.path] = check(stage, target, force=options.force)
     access = DestinationAccess()
     if not is_test:
         access = plan_access(
@@ -159,6 +183,12 @@ def restore(
         settled = locked_site.reread(locked) if recovered else locked_site
         outcome = replace(work, stage=replace(stage, context=locked), site=settled).carry_out()
     return replace(outcome, checks=(*recovered, *outcome.checks))
+
+
+def _is_included(file: str, include: Sequence[str]) -> bool:
+    """Return whether a single file is restored, given the patterns of ``--include-path``."""
+    folder, _, name = file.rpartition("/")
+    return not include or Patterns.of(include, folder).matches(name)
 
 
 @dataclass(frozen=True, slots=True)
@@ -189,17 +219,29 @@ class _Restore:
         """The directories that are swapped separately: destinations, volumes in them, and their parents."""
         return [part.path for part in _all_parts(self.targets)]
 
+    @property
+    def _is_whole(self) -> bool:
+        """Whether all of the backup is restored."""
+        restored = sum(len(target.saved_paths) for target in self.targets)
+        return not self.include and restored == len(self.stage.saved.paths)
+
     def plan(self, title: str) -> Plan:
         """Return the plan to confirm, with its steps, its notes and the live files that are replaced."""
         stage = self.stage
         site = self.site
         existing = [target for target in self.targets if target.path not in self.absent]
-        steps = [f"extract {path} into {path}/{stage.name}" for path in self.states]
+        steps = [
+            f"extract {some_of(target.destinations)} into {target.path}/{stage.name}"
+            for target in self.targets
+        ]
         steps += [f"move the restored files into {path}" for path in self.states]
         # A restore of single files is not worth a walk through the whole directory.
-        replaced = [] if self.include else [target.path for target in existing]
+        replaced = [target.path for target in existing if not target.wanted.include]
         newer = with_newer_files(stage.context, site.where, stage.saved.source, replaced)
         notes = [f"{path} has files that are newer than the backup" for path in newer]
+        files = [path for target in existing if target.files for path in target.destinations]
+        newer = with_newer_files(stage.context, site.where, stage.saved.source, files)
+        notes += [f"{path} is newer than the backup" for path in newer]
         notes += site.notes
         for target in self.targets:
             if target.path == target.folder and target.path in self.absent:
@@ -211,7 +253,8 @@ class _Restore:
         if open_files := self._require_no_open_database():
             notes.append(f"{describe_writers(open_files)}: restart that program after the restore")
         notes += _notes_on_content(stage.saved, self.targets, self.include, self.exclude)
-        notes += check_permissions(stage.context, site.where, _all_parts(existing))
+        directories = [target for target in existing if not target.files]
+        notes += check_permissions(stage.context, site.where, _all_parts(directories))
         gives_up = [pair for target in existing for pair in self._describe_replaced(target)]
         reversible = tuple(Step(step, Reversal.REVERSIBLE) for step in steps)
         plan = Plan(
@@ -219,7 +262,7 @@ class _Restore:
         )
         if self.include:
             plan = replace(plan, by_file={**dict(gives_up), _note_on_include(self.include): ""})
-        plan = replace(plan, picks_files=bool(self.include) or len(self.targets) < len(stage.saved.sizes))
+        plan = replace(plan, picks_files=not self._is_whole)
         plan = replace(plan, lacks=tuple(_lacking_devices(stage.saved, site.where, self.targets)))
         return with_recovery(plan, {path: site.traces[path] for path in self.paths})
 
@@ -242,6 +285,11 @@ class _Restore:
         The patterns are part of the text, so that the confirmation token is valid only for these patterns.
         """
         fate = f"kept in {self.old}" if self.options.keep_old else "DELETED after the move"
+        if target.files:
+            names = list(filter(target.replaces, target.files))
+            for name in filter_paths(self.stage.context, self.site.where, _HAS_REMAINS, target.path, names):
+                yield GivenUp(f"{target.path}/{name}", fate), f"{target.path}/{name} ({fate})"
+            return
         only = f" that match {', '.join(self.include)}" if self.include else ""
         but = f" except {', '.join(self.exclude)}" if self.exclude else ""
         yield GivenUp(f"the files in {target.path}{only}{but}", fate), ""
@@ -311,19 +359,23 @@ class _Restore:
                 store_records(context, where, begun)
 
         swap_all(context, where, swaps, what="moving the files of {}", reverted=reverted)
+        restored: list[str] = []
         for files in arranged:
-            context.reporter.emit(StepDone("restore", f"{files.parts.folder} has the restored files"))
+            folder = files.parts.folder
+            names = [f"{folder}/{name}" for name in files.incoming] if folder in self.site.files else []
+            restored += names or [folder]
+            text = f"restored {some_of(names)}" if names else f"{folder} has the restored files"
+            context.reporter.emit(StepDone("restore", text))
         kept = [f"{swap.part.path}/{self.old}" for swap in swaps]
         in_use = warn_of_holders(context, where, kept)
         if not self.options.keep_old:
             kept = [folder for folder in kept if folder in in_use or not _try_delete(context, where, folder)]
         with contextlib.suppress(RunFailed):  # the files are live
             store_records(context, where, ended)
-        restored = tuple(files.parts.folder for files in arranged)
         lacks = self.stage.lost.lacks(where) if self.stage.lost else ()
         picked = arranged if self.include else ()
         return RestoreOutcome(
-            restored,
+            tuple(restored),
             tuple(kept),
             tuple(checks),
             paths=self._saved_paths(arranged),
@@ -337,12 +389,15 @@ class _Restore:
 
         That is nothing if all of the backup was restored, so that a gap outside its directories counts too.
         """
-        if not self.include and len(self.targets) == len(self.stage.saved.sizes):
+        if self._is_whole:
             return ()
         incoming = {files.parts.folder: files.incoming for files in arranged}
-        paths = []
+        paths: list[str] = []
         for target in self.targets:
-            if include := target.wanted.include:
+            if target.files:
+                files = [target.files[name] for name in incoming.get(target.path, ())]
+                paths += dict.fromkeys([*files, *(self.stage.saved.files[file].real for file in files)])
+            elif include := target.wanted.include:
                 matches = filter(include.begins_at, incoming.get(target.path, ()))
                 paths += [f"{target.folder}/{path}" for path in matches]
             else:
@@ -357,7 +412,7 @@ class _Restore:
         for target in self.targets:
             path = target.path
             guarded = _must_be_empty(target, force=self.options.force)
-            relied = path in self.absent or (guarded and self.states[path] == "empty")
+            relied = (path in self.absent and not target.files) or (guarded and self.states[path] == "empty")
             if relied and measure(self.stage.context, self.site.where, path, sized=False).obstacle != "empty":
                 raise outdated(f"files were put into {path}")
 
@@ -429,11 +484,11 @@ def _must_be_empty(target: DirectoryTarget, *, force: bool) -> bool:
 
 def _check_names(saved: DirectoryBackup, options: RestoreOptions, folders: Sequence[str]) -> None:
     """Raise InvalidInput if the snapshot lacks one of `folders`, or if databases were selected."""
-    unknown = [folder for folder in folders if folder not in saved.sizes]
+    unknown = [folder for folder in folders if folder not in saved.paths]
     if unknown or options.databases:
         raise InvalidInput(
-            f"the snapshot has no directory {', '.join(unknown) or ', '.join(options.databases)}",
-            hint=f"name one that it has with --path: {', '.join(saved.sizes)}",
+            f"the snapshot has no directory or file {', '.join(unknown) or ', '.join(options.databases)}",
+            hint=f"name one that it has with --path: {', '.join(saved.paths)}",
             code="restore.no_such_database",
         )
 
@@ -448,30 +503,19 @@ def _check_target(stage: Stage, target: DirectoryTarget, *, force: bool) -> str:
     # `target.folder` is the saved path, which differs from the destination with --into.
     elsewhere = target.path != target.folder
     _, state = measure(context, where, path, sized=False)
+    if state == "file" and not elsewhere:
+        raise _other_kind_error(path, where, now="file", saved="directory")
+    if state == "file":
+        state = "absent"  # `_require_space` says why it cannot be created
     original_is_missing = state == "absent" and not elsewhere
-    volume = unmounted_volume(path) if original_is_missing and is_here(where) else ""
-    if volume:
-        raise InvalidInput(
-            f"there is no directory {path} in {where}: {volume} is in /etc/fstab, but not mounted",
-            hint="mount it; to restore without that volume, create the directory",
-            code="files.absent",
-        )
+    if original_is_missing:
+        _require_mounted(where, path, "directory")
     # Only a full restore on this machine creates a missing directory. In a container, it would be created
     # outside any volume, and be lost with the container.
     if original_is_missing and (target.wanted.include or not is_here(where)):
-        parents = [
-            stage.ownership.renumbered(path, parent)
-            for parent in saved_permissions(saved, target.folder) or ()
-        ]
-        hint = creation_hint(path, parents, read_permissions(context, where, [path])[path])
-        raise InvalidInput(f"there is no directory {path} in {where}", hint=hint, code="files.absent")
-    repository = repository_above(context, where, path) if elsewhere else ""
-    if repository:
-        raise Refused(
-            f"{path} in {where} is a part of the repository {repository}",
-            hint="name a new directory with --into",
-            code="restore.files",
-        )
+        raise _missing_directory_error(stage, target)
+    if elsewhere:
+        _require_no_repository(stage, path)
     if not state and _must_be_empty(target, force=force):
         raise Refused(
             f"{path} in {where} is not empty, and the restore would replace all that is in it",
@@ -482,13 +526,83 @@ def _check_target(stage: Stage, target: DirectoryTarget, *, force: bool) -> str:
     return state
 
 
+def _check_files(stage: Stage, target: DirectoryTarget, *, force: bool) -> str:
+    """Raise if a directory cannot take its single files, as `_check_target` does.
+
+    Return ``absent`` if the directory is missing, ``empty`` if all the files are, and otherwise "".
+    """
+    context, where, path = stage.context, stage.where, target.path
+    elsewhere = path != target.folder
+    kinds = kinds_of(context, where, [path, *target.destinations])
+    for file in target.destinations:
+        if kinds[file] == "directory":
+            raise _other_kind_error(file, where, now="directory", saved="file")
+        if kinds[file] and elsewhere and not force:
+            raise Refused(
+                f"{file} in {where} exists, and the restore would replace it",
+                hint="name a new directory with --into, or give --force",
+                code="restore.not_empty",
+            )
+        if not (kinds[file] or elsewhere):
+            _require_mounted(where, file, "file")
+    if not (kinds[path] or elsewhere or is_here(where)):
+        raise _missing_directory_error(stage, target)
+    _require_no_repository(stage, path)
+    if kinds[path] == "directory" and not any(filter_paths(context, where, '[ -w "$p" ]', "/", [path])):
+        raise Refused(
+            f"{path} in {where} is not writable, so {some_of(list(target.files))} cannot be replaced in it",
+            hint="run this as root there, or restore to another place with --into",
+            code="restore.files",
+        )
+    _require_space(context, where, stage.saved, target)
+    if not kinds[path]:
+        return "absent"
+    return "" if any(kinds[file] for file in target.destinations) else "empty"
+
+
+def _other_kind_error(path: str, where: Place, *, now: str, saved: str) -> Refused:
+    return Refused(
+        f"{path} in {where} is a {now} now, but a {saved} in the snapshot",
+        hint="move it away, or restore to another place with --into",
+        code="restore.files",
+    )
+
+
+def _require_mounted(where: Place, path: str, kind: str) -> None:
+    """Raise InvalidInput if a missing directory or file of this machine belongs on an unmounted volume."""
+    if volume := is_here(where) and unmounted_volume(path):
+        raise InvalidInput(
+            f"there is no {kind} {path} in {where}: {volume} is in /etc/fstab, but not mounted",
+            hint=f"mount it; to restore without that volume, create the {kind}",
+            code="files.absent",
+        )
+
+
+def _missing_directory_error(stage: Stage, target: DirectoryTarget) -> InvalidInput:
+    path = target.path
+    saved = saved_permissions(stage.saved, target.saved_paths[0]) or ()
+    parents = [stage.ownership.renumbered(path, parent) for parent in saved]
+    hint = creation_hint(path, parents, read_permissions(stage.context, stage.where, [path])[path])
+    return InvalidInput(f"there is no directory {path} in {stage.where}", hint=hint, code="files.absent")
+
+
+def _require_no_repository(stage: Stage, path: str) -> None:
+    if repository := repository_above(stage.context, stage.where, path):
+        raise Refused(
+            f"{path} in {stage.where} is a part of the repository {repository}",
+            hint="name a new directory with --into",
+            code="restore.files",
+        )
+
+
 def _require_space(
     context: EngineContext, where: Place, saved: DirectoryBackup, target: DirectoryTarget
 ) -> None:
     """Raise if the destination cannot be created, or the backup does not fit beside the live files."""
     path = target.path
     # The size of a partial restore is unknown until the backup is read.
-    needed = 0 if target.wanted.include else round(saved.sizes[target.folder] * _SPACE_FACTOR)
+    size = sum(saved.files[file].size for file in target.files.values())
+    needed = round((size if target.wanted.include else saved.sizes[target.folder]) * _SPACE_FACTOR)
     output = script_output(context, where, _SPACE, path)
     if output.startswith("/"):
         raise InvalidInput(
@@ -511,8 +625,9 @@ def _notes_on_destinations(
 ) -> Iterator[str]:
     """Yield the plan's notes on the destinations. Raise Refused if the tar there would damage files."""
     for target in targets:
-        if target.path != target.folder:
-            yield f"{target.folder} goes to {target.path}"
+        for saved_path, destination in zip(target.saved_paths, target.destinations, strict=True):
+            if destination != saved_path:
+                yield f"{saved_path} goes to {destination}"
         for volume in target.parts.volumes:
             yield f"{volume} is a separate volume and is restored too"
         for path in target.parts.left:
@@ -522,7 +637,7 @@ def _notes_on_destinations(
     if saved.catalog.get("tar") == GNU:
         special = [folder_name(path) for path in saved.catalog.get("special") or ()]
         check_readable(tar, where, special=any(target.folder in special for target in targets))
-    if saved.tree and not is_here(where):
+    if saved.tree and saved.sizes and not is_here(where):
         unknown = "" if PARENTS in saved.catalog else ", and pipes and devices are left out"
         yield f"in {where}, hard links become separate files{unknown}"
 
@@ -542,7 +657,8 @@ def _notes_on_content(
     saved: DirectoryBackup, targets: Sequence[DirectoryTarget], include: Sequence[str], exclude: Sequence[str]
 ) -> Iterator[str]:
     """Yield the plan's notes on what is not restored, and on what is empty or doubtful in the snapshot."""
-    if skipped := [name for name in saved.sizes if all(name != target.folder for target in targets)]:
+    restored = {path for target in targets for path in target.saved_paths}
+    if skipped := [path for path in saved.paths if path not in restored]:
         yield f"in the snapshot, but not restored: {', '.join(skipped)}"
     if empty := [target.folder for target in targets if target.folder in saved.catalog.get(EMPTY, ())]:
         yield f"EMPTY in the snapshot: {', '.join(empty)}"

@@ -10,7 +10,7 @@ from __future__ import annotations
 import contextlib
 import secrets
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from hasteward import (
     EngineContext,
@@ -107,7 +107,8 @@ class Site:
     """The state of the directories that a run works on, at the time when they were read.
 
     `staying` has, for each directory, the relative paths that hasteward needs, such as a repository.
-    `exclude` has the patterns of the files that do not belong to the cluster.
+    `exclude` has the patterns of the files that do not belong to the cluster. `files` has the names of the
+    single files in each directory of which only these belong to it.
     """
 
     where: Place
@@ -115,21 +116,31 @@ class Site:
     staying: Mapping[str, Sequence[str]]
     overlap: RelatedTraces
     exclude: Sequence[str] = ()
+    files: Mapping[str, Sequence[str]] = field(default_factory=dict)
 
     @classmethod
     def read(
-        cls, context: EngineContext, where: Place, folders: Sequence[str], exclude: Sequence[str] = ()
+        cls,
+        context: EngineContext,
+        where: Place,
+        folders: Mapping[str, Sequence[str]],
+        exclude: Sequence[str] = (),
     ) -> Site:
-        """Read the mounts, the repositories and the traces of restores in `folders`. Nothing is changed."""
-        searches = {folder: search(context, where, folder) for folder in folders}
+        """Read the mounts, the repositories and the traces of restores in `folders`. Nothing is changed.
+
+        Each folder comes with the names of its single files, or with none if all of it is meant.
+        """
+        files = {folder: names for folder, names in folders.items() if names}
+        searches = {folder: search(context, where, folder, only=names) for folder, names in folders.items()}
         staying = {folder: searches[folder].staying for folder in folders}
         parts = {folder: find_parts(context, where, folder, staying[folder]) for folder in folders}
+        parts |= {folder: parts[folder].limited_to(names) for folder, names in files.items()}
         paths = []
         for folder in folders:
             paths += [part.path for part in parts[folder].parts]
         for folder in folders:
             paths += [f"{folder}/{below}" for below in searches[folder].nested]
-        return cls(where, parts, staying, read_traces(context, where, paths), exclude)
+        return cls(where, parts, staying, read_traces(context, where, paths), exclude, files)
 
     def reread(self, context: EngineContext) -> Site:
         """Return a copy whose records, locks and kept folders have been read again."""
@@ -165,7 +176,7 @@ class Site:
     def excludes(self, path: str) -> bool:
         """Return whether the cluster leaves out the file or directory with this full path."""
         for folder in self.folders:
-            if path.startswith(f"{folder}/"):
+            if folder not in self.files and path.startswith(f"{folder}/"):
                 return Patterns.of(self.exclude, folder).matches(path.removeprefix(f"{folder}/"))
         return False
 
@@ -192,6 +203,8 @@ class Site:
     def notes(self) -> list[str]:
         """The notes that the plan of every restore and undo of these directories shows."""
         notes = ["stop the programs that use the directory: the entries are moved one by one"]
+        if self.files.keys() == self.folders.keys():
+            notes = ["stop the programs that use these files: they would go on with the replaced ones"]
         for path in self.needed:
             notes.append(f"{printable_name(path)} stays as it is: it is a repository, or hasteward needs it")
         return notes
@@ -223,7 +236,8 @@ class Site:
             if isinstance(self.where, HostRef) and not self.where.scratch:
                 locked_paths = sorted(self.parts)
                 context = stack.enter_context(_hold_lock_files(context, self.where, locked_paths))
-            current = Site.read(context, self.where, list(self.folders), self.exclude)
+            folders = {folder: self.files.get(folder, ()) for folder in self.folders}
+            current = Site.read(context, self.where, folders, self.exclude)
             if current.folders != self.folders:
                 raise outdated(f"the mounts in {', '.join(self.folders)} have changed")
             current.overlap.require_free(locked_paths)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -22,7 +22,14 @@ from hasteward import (
 )
 from hasteward_standalone.collect.location import is_here
 from hasteward_standalone.facts.patterns import Patterns
-from hasteward_standalone.files.collect.backup import FILES, Chunks, DirectoryBackup, TarEntry
+from hasteward_standalone.files.collect.backup import (
+    END_OF_TAR,
+    FILES,
+    Chunks,
+    DirectoryBackup,
+    SavedFile,
+    TarEntry,
+)
 from hasteward_standalone.files.collect.listing import Finder
 from hasteward_standalone.files.collect.mounts import DirectoryParts
 from hasteward_standalone.files.collect.scripts import changing_argv
@@ -33,6 +40,7 @@ from hasteward_standalone.files.collect.shell import (
     PREFIX,
     QUEUE,
     WIPE,
+    filter_paths,
     path_lines,
     run_restore_command,
     wipe_command,
@@ -46,6 +54,7 @@ from hasteward_standalone.files.plan.scope import (
     ancestors,
     entries_to_restore,
     parent,
+    sidecars_of,
     swap_scope,
     with_sidecar_names,
 )
@@ -97,12 +106,27 @@ dequeue drop
 
 @dataclass(frozen=True, slots=True)
 class DirectoryTarget:
-    """The saved directory `folder`, and where it goes. `staying` is what hasteward needs there."""
+    """The saved directory `folder`, and where it goes. `staying` is what hasteward needs there.
+
+    With `files`, it is only the place of these saved single files, which are keyed by their names in it.
+    `folder` is then the same as `path` unless they go elsewhere.
+    """
 
     folder: str
     parts: DirectoryParts
     wanted: FileSelection
     staying: Sequence[str]
+    files: Mapping[str, str] = field(default_factory=dict)
+
+    @property
+    def saved_paths(self) -> list[str]:
+        """The saved directory, or the saved single files."""
+        return list(self.files.values()) or [self.folder]
+
+    @property
+    def destinations(self) -> list[str]:
+        """Where the `saved_paths` go."""
+        return [f"{self.path}/{name}" for name in self.files] or [self.path]
 
     @property
     def path(self) -> str:
@@ -163,6 +187,52 @@ class Stage:
         Each extracted SQLite database is then overwritten with its consistent copy from the backup.
         """
         by_restic = bool(self.saved.tree) and is_here(self.where)
+        checks = []
+        for target in targets:
+            if target.files:
+                checks += self._fill_files(target, by_restic=by_restic)
+        if directories := [target for target in targets if not target.files]:
+            checks += self._fill_directories(directories, by_restic=by_restic)
+        return checks
+
+    def _fill_files(self, target: DirectoryTarget, *, by_restic: bool) -> list[str]:
+        """Extract single files into the staging folder, which stays closed to other users."""
+        self.context.check_lease()
+        staging = f"{target.path}/{self.name}"
+
+        def tar() -> Chunks:
+            for name, path in target.files.items():
+                for entry in self.saved.file_entries(path, name):
+                    self._adjust(target, entry)
+                    yield from entry.packed(".")
+            yield END_OF_TAR
+
+        if by_restic:
+            self._run(["mkdir", "-m", "700", "--", staging])
+            for name, path in target.files.items():
+                self._extract_file_with_restic(target, self.saved.files[path], f"{staging}/{name}")
+        else:
+            self._extract_with_tar(target.path, staging, tar(), "")
+        if closing := self.closings.get(target.path):
+            self._run(["chmod", *closing.arguments, staging])
+        return [_verified(path, self.saved.files[path].size) for path in target.files.values()]
+
+    def _extract_file_with_restic(self, target: DirectoryTarget, file: SavedFile, staged: str) -> None:
+        """Let restic restore a local single file and its logs, and rename them to `staged`."""
+        assert self.saved.tree  # noqa: S101  for the type checker
+        closed = f"{target.path}/{self._closed_folder}"
+        folder, _, name = file.real.rpartition("/")
+        self._run(["mkdir", "-m", "700", "--", closed])
+        for suffix in ("", *file.logs):
+            self.saved.tree.restore_path(file.real + suffix, closed)
+        renumber_files(Path(closed), self.ownership.ids_for(target.path))
+        if file.real in self.saved.copies:
+            self._write_copies(folder, closed, [file.real], self._uploads([file.real], {}))
+        for suffix in ("", *file.logs):
+            self._run(["mv", "--", f"{closed}/{name}{suffix}", staged + suffix])
+        self._run(["rmdir", "--", closed])
+
+    def _fill_directories(self, targets: Sequence[DirectoryTarget], *, by_restic: bool) -> list[str]:
         by_tar = {} if by_restic else {target.folder: target for target in targets}
         target_of = {target.folder: target for target in targets}
         into = {}
@@ -280,9 +350,19 @@ class Stage:
 
         Raise InvalidInput if nothing would be restored, at all or for a pattern in `include`.
         """
-        arranged = {target.folder: self._arrange_directory(target) for target in targets}
-        extracted = {folder: files.extracted for folder, files in arranged.items()}
-        incoming = {folder: files.incoming for folder, files in arranged.items()}
+        arranged = []
+        extracted: dict[str, list[str]] = defaultdict(list)
+        incoming: dict[str, list[str]] = defaultdict(list)
+        for target in targets:
+            staged = self._arrange_files(target) if target.files else self._arrange_directory(target)
+            arranged.append(staged)
+            if not target.files:
+                extracted[target.folder] += staged.extracted
+                incoming[target.folder] += staged.incoming
+            for name, path in target.files.items():
+                folder, _, saved_name = path.rpartition("/")
+                extracted[folder].append(saved_name)
+                incoming[folder] += [saved_name] if name in staged.incoming else []
         for pattern in include:
             if not _matches_any(pattern, extracted):
                 raise InvalidInput(
@@ -295,9 +375,26 @@ class Stage:
                 )
             if not _matches_any(pattern, incoming):
                 raise _nothing_restored_error(f"all that matches --include-path {pattern}")
-        if not any(files.parts.parts for files in arranged.values()):
+        if not any(files.parts.parts for files in arranged):
             raise _nothing_restored_error("every file")
-        return [files for files in arranged.values() if files.parts.parts]
+        return [files for files in arranged if files.parts.parts]
+
+    def _arrange_files(self, target: DirectoryTarget) -> StagedDirectory:
+        """Limit a directory's swap to its single files. A SQLite database is swapped with its sidecars."""
+        context, where = self.context, self.where
+        staging = f"{target.path}/{self.name}"
+        names = list(filter(target.replaces, target.files))
+        if not names:
+            self._run(wipe_command(staging))
+            return StagedDirectory(replace(target.parts, parts=()))
+        databases: set[str] = set()
+        for folder in (target.path, staging):
+            databases.update(recognize_databases(context, where, folder, names))
+        paths = sorted({*names, *sidecars_of(databases)})
+        limit_swap(context, where, staging, SwapScope(tuple(paths)), self.tar.algorithm)
+        live = list(filter_paths(context, where, '[ -e "./$p" ] || [ -L "./$p" ]', target.path, paths))
+        added = [name for name in names if name not in live]
+        return StagedDirectory(target.parts, names, incoming=names, replaced=live, added=added)
 
     def _arrange_directory(self, target: DirectoryTarget) -> StagedDirectory:
         """Prepare one directory for its swaps.

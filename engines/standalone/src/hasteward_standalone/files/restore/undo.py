@@ -24,7 +24,13 @@ from hasteward import (
     some_of,
 )
 from hasteward_standalone.files.collect.listing import Finder
-from hasteward_standalone.files.collect.shell import printable_name, require_readable
+from hasteward_standalone.files.collect.shell import (
+    PREFIX,
+    printable_name,
+    require_readable,
+    run_restore_command,
+    wipe_command,
+)
 from hasteward_standalone.files.collect.tar import find_tar
 from hasteward_standalone.files.facts import NOT_KNOWN, RestoreFolder
 from hasteward_standalone.files.plan.scope import SwapScope
@@ -39,6 +45,7 @@ from hasteward_standalone.files.plan.undo import (
 from hasteward_standalone.files.restore.kept_data import is_excluded
 from hasteward_standalone.files.restore.kept_use import warn_of_holders
 from hasteward_standalone.files.restore.open_files import files_open_for_writing, open_database_error
+from hasteward_standalone.files.restore.single_files import restored_places
 from hasteward_standalone.files.restore.site import Site, store_records
 from hasteward_standalone.files.restore.swap import (
     Rollback,
@@ -67,8 +74,9 @@ def undo_restore(
     An interrupted undo is finished, not undone. If the restore had moved nothing yet, only its extracted
     files are removed.
     """
-    require_readable(context, where, folders)
-    planned = Site.read(context, where, folders, exclude)
+    places = restored_places(context, where, folders)
+    require_readable(context, where, list(places))
+    planned = Site.read(context, where, places, exclude)
     planned.overlap.require_free()
     interrupted_run = interrupted_restore(planned.traces.values())
     # The undo of an earlier try also removes what a later try was extracting.
@@ -86,6 +94,13 @@ def undo_restore(
     if not run_to_undo:
         return PutBack()
     kept = _kept_by(planned, run_to_undo)
+    for path in kept.keys() & planned.files.keys():
+        if is_excluded(context, planned, path, kept[path]):
+            raise Refused(
+                f"run {run_to_undo} has replaced other files in {path} than {some_of(planned.files[path])}",
+                hint="name the cluster and all the paths of that restore, or the run of another",
+                code="undo.other_cluster",
+            )
     if kept and all(is_excluded(context, planned, path, folder) for path, folder in kept.items()):
         raise Refused(
             f"run {run_to_undo} has replaced only files that {cluster} excludes",
@@ -213,7 +228,15 @@ def _limit_undo(context: EngineContext, site: Site, path: str, folder: RestoreFo
     source = f"{path}/{folder.name}"
     scope = scope_of(context, where, source)
     staying = [needed.removeprefix(f"{path}/") for needed in site.needed if needed.startswith(f"{path}/")]
-    if scope or staying:
+    if scope and path in site.files:
+        # Without this folder, the directory keeps the owner and mode that it has now.
+        run_restore_command(
+            context, where, wipe_command(f"{source}/{PREFIX}own"), f"{source} cannot be written"
+        )
+        limit_swap(
+            context, where, source, undo_scope(scope, {}, {}, staying), find_tar(context, where).algorithm
+        )
+    elif scope or staying:
         finder = Finder(context, where, find_tar(context, where).algorithm)
         kept = finder.all(source)
         whole = SwapScope(tuple(name for name in kept if "/" not in name), complete=("",))
@@ -273,11 +296,12 @@ def _plan(context: EngineContext, cluster: ClusterRef, site: Site, run: str, old
     for path, folder in chosen.items():
         scope = None if site.traces[path].half else scope_of(context, site.where, f"{path}/{folder.name}")
         gives_up.append(GivenUp(_describe_files(path, scope), f"kept in {old}"))
+    directories = [site.parts[path] for path in chosen if path not in site.files]
     plan = Plan(
         f"undo the restore of run {run} in {cluster}, {site.where}",
         tuple(Step(f"move the kept files back into {path}", Reversal.REVERSIBLE) for path in chosen),
         tuple(gives_up),
-        (*site.notes, *check_permissions(context, site.where, [site.parts[path] for path in chosen])),
+        (*site.notes, *check_permissions(context, site.where, directories)),
         after=site.overlap.last,
     )
     return with_recovery(plan, site.traces)
