@@ -13,7 +13,12 @@ from typing import Any
 
 import pytest
 
+from hasteward import LiveData
 from hasteward.domain.errors import InvalidInput, Refused, RunFailed
+from hasteward.domain.snapshots.listing import entries
+from hasteward.pipelines.snapshots.manifests import read_manifest
+from hasteward.pipelines.snapshots.sections import StoredSections
+from hasteward_standalone.files.collect.live_data import compare_live
 
 from tests.engines.standalone.support.files_kit import *  # noqa: F403  fixtures
 from tests.engines.standalone.support.files_kit import busybox, exported, killed_at, texts, with_tool, write
@@ -99,8 +104,8 @@ def test_a_file_gets_no_rights_from_the_default_acl_of_its_directory(either: Any
     name_paths(either, site, "key")
     either.backup()
     # the owner, the user 1234, the group, the mask and others
-    entries = [(0x01, 7, -1), (0x02, 7, 1234), (0x04, 5, -1), (0x10, 7, -1), (0x20, 5, -1)]
-    acl = struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
+    rights = [(0x01, 7, -1), (0x02, 7, 1234), (0x04, 5, -1), (0x10, 7, -1), (0x20, 5, -1)]
+    acl = struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in rights)
     os.setxattr(site, "system.posix_acl_default", acl)
 
     either.restore()
@@ -227,3 +232,27 @@ def test_a_restore_that_is_killed_between_its_moves_is_undone(
     streamed.undo()
 
     assert texts(site) == {"conf": "live", "other": "live"}
+
+
+def test_a_link_to_a_saved_file_is_no_gap(streamed: Any, site: Path) -> None:
+    write(site, {"disk/rows": "saved", "app/conf": "saved"})
+    (site / "app/rows").symlink_to(site / "disk/rows")
+    name_paths(streamed, site, "app", "disk/rows")
+
+    assert streamed.gaps() == {}
+
+
+def test_the_live_file_is_compared_with_the_saved_one(streamed: Any, site: Path) -> None:
+    write(site, {"conf": "saved"})
+    name_paths(streamed, site, "conf")
+    streamed.backup()
+    context, repository = streamed.context(), streamed.repository
+    (entry,) = entries(repository.snapshots())
+    source = StoredSections(context, repository, entry.snapshot, lambda: read_manifest(repository, entry))
+
+    def compare() -> LiveData:
+        return compare_live(context, streamed.via, source, [])
+
+    assert compare() == LiveData(is_empty=False, is_original=True)
+    (site / "conf").unlink()
+    assert compare() == LiveData(is_empty=True, missing=(str(site / "conf"),))

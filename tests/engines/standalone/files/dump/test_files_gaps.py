@@ -328,7 +328,7 @@ def test_links_to_data_outside_are_gaps_and_ordinary_links_are_not(
     assert {key: gap.lost for key, gap in found.items()} == {("files.symlink", one): False for one in outside}
     gap = found["files.symlink", outside[0]]
     assert gap.text == f"{disk}/db/app.db is not saved, though a link leads there: {site}/var/app.db"
-    assert f"add --path {disk}/db," in gap.hint
+    assert f"add --path {disk}/db/app.db;" in gap.hint
     assert gaps(either) == found
     assert gaps(either, path=(str(site), f"{disk}/db", f"{disk}/uploads")) == {}
 
