@@ -504,7 +504,7 @@ def _check_target(stage: Stage, target: DirectoryTarget, *, force: bool) -> str:
     elsewhere = target.path != target.folder
     _, state = measure(context, where, path, sized=False)
     if state == "file" and not elsewhere:
-        raise _other_kind_error(path, where, now="file", saved="directory")
+        raise _other_kind_error(path, where, is_file=True)
     if state == "file":
         state = "absent"  # `_require_space` says why it cannot be created
     original_is_missing = state == "absent" and not elsewhere
@@ -536,7 +536,7 @@ def _check_files(stage: Stage, target: DirectoryTarget, *, force: bool) -> str:
     kinds = kinds_of(context, where, [path, *target.destinations])
     for file in target.destinations:
         if kinds[file] == "directory":
-            raise _other_kind_error(file, where, now="directory", saved="file")
+            raise _other_kind_error(file, where, is_file=False)
         if kinds[file] and elsewhere and not force:
             raise Refused(
                 f"{file} in {where} exists, and the restore would replace it",
@@ -560,9 +560,10 @@ def _check_files(stage: Stage, target: DirectoryTarget, *, force: bool) -> str:
     return "" if any(kinds[file] for file in target.destinations) else "empty"
 
 
-def _other_kind_error(path: str, where: Place, *, now: str, saved: str) -> Refused:
+def _other_kind_error(path: str, where: Place, *, is_file: bool) -> Refused:
+    change = "a file now, but a directory" if is_file else "a directory now, but a file"
     return Refused(
-        f"{path} in {where} is a {now} now, but a {saved} in the snapshot",
+        f"{path} in {where} is {change} in the snapshot",
         hint="move it away, or restore to another place with --into",
         code="restore.files",
     )
