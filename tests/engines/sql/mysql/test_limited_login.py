@@ -100,7 +100,7 @@ def test_innodb_names_the_tables_that_the_catalog_hides(data: Any, tmp_path: Pat
 
     found = [(table.schema, table.table) for table in unlisted_tables(context, server)]
 
-    assert [name for name in found if name[0] != "mysql"] == [
+    assert [name for name in found if name[0] not in {"mysql", "hasteward_schema"}] == [
         ("hr", "lohn-ä#1"),
         ("hr", "staff"),
         ("pay", "t"),

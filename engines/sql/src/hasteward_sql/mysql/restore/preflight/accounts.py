@@ -90,7 +90,7 @@ class AccountPlan:
     def routine_notes(self) -> list[str]:
         """The plan's notes on the `routine_grants`."""
         return [
-            f"the routines that {schema} lacks come back with their grants: {'; '.join(lines)}"
+            f"the routines missing from {schema} come back with their grants: {'; '.join(lines)}"
             for schema, lines in self.routine_grants.items()
         ]
 
