@@ -56,6 +56,22 @@ class Drills:
             names += [item["metadata"]["name"] for item in listing["items"]]
         return names
 
+    def saved_by_go(self, dump: str, path: str, *tags: str) -> str:
+        """Save a dump as the Go program does, and return the snapshot's short id."""
+        command = [
+            "restic",
+            "backup",
+            "--repo",
+            self.environment["HASTEWARD_BACKUPS_PATH"],
+            "--json",
+            "--quiet",
+        ]
+        command += ["--stdin", f"--stdin-filename={path}", *(f"--tag={tag}" for tag in tags)]
+        saved = subprocess.run(
+            command, input=dump, env=self.environment, capture_output=True, text=True, check=True
+        )
+        return str(json.loads(saved.stdout)["snapshot_id"][:8])
+
     def saved(self) -> Self:
         """Create the repository and take one backup."""
         cheap_repository(Path(self.environment["HASTEWARD_BACKUPS_PATH"]), "x")

@@ -241,6 +241,11 @@ from hasteward_kit.scratch.drill import on_this_machine as on_this_machine
 from hasteward_kit.scratch.drill import in_a_pod as in_a_pod
 from hasteward_kit.scratch.drill import ScratchPod as ScratchPod
 from hasteward_kit.scratch.drill import helper_like as helper_like
+from hasteward_kit.scratch.foreign import DumpFile as DumpFile
+from hasteward_kit.scratch.foreign import ForeignDump as ForeignDump
+from hasteward_kit.scratch.foreign import is_foreign as is_foreign
+from hasteward_kit.scratch.foreign import cut_dump as cut_dump
+from hasteward_kit.scratch.foreign import not_loaded as not_loaded
 from hasteward_kit.scratch.folder import ScratchLocation as ScratchLocation
 from hasteward_kit.scratch.folder import scratch_folder as scratch_folder
 from hasteward_kit.scratch.folder import like_scratch as like_scratch

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pytest
 from drills import NAMESPACE, Drills
 
 from hasteward import Provisions
 from hasteward_cnpg.drill import extension_paths
+from hasteward_lab.conformance import cheap_repository
 from hasteward_lab.lab import Lab
 
 pytestmark = [pytest.mark.servers, pytest.mark.timeout(600)]
@@ -79,3 +81,24 @@ def test_the_scratch_server_looks_for_extensions_in_the_image_volumes() -> None:
         ("extension_control_path", "$system:/extensions/vector/share:/extensions/gis/share"),
         ("dynamic_library_path", "$libdir:/extensions/vector/lib:/extensions/gis/my/lib"),
     ]
+
+
+def test_a_snapshot_of_the_go_program_is_restored_by_the_commands_of_its_readme(tmp_path: Path) -> None:
+    with Lab.up(members=2, volume_size="512Mi", time_scale=0.3) as lab:
+        lab.psql(lab.primary, SHOP, "app")
+        drills = Drills(lab, tmp_path, "-e", "cnpg", "-c", "pg", "-n", "db")
+        cheap_repository(tmp_path / "repository", "x")
+        tags = ("engine=cnpg", "cluster=pg", "namespace=db")
+
+        def saved(file: str, kind: str) -> str:
+            dump = lab.exec(lab.primary, ["pg_dumpall", "-U", "postgres"]).stdout.decode()
+            return drills.saved_by_go(dump, f"db/pg/{file}", *tags, f"type={kind}")
+
+        backup = saved("pgdumpall.sql", "backup")
+        lab.psql(lab.primary, "DELETE FROM orders WHERE id > 7", "app")
+        diverged = saved("2-pgdumpall.sql", "diverged")
+
+        drills.hasteward("restore", *drills.where, "--snapshot", backup, "--yes")
+        assert lab.psql(lab.primary, "SELECT count(*) FROM orders", "app") == "2000"
+        drills.hasteward("restore", *drills.where, "--snapshot", diverged, "-i", "2", "--yes")
+        assert lab.psql(lab.primary, "SELECT count(*) FROM orders", "app") == "7"

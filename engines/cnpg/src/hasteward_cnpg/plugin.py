@@ -27,11 +27,13 @@ if TYPE_CHECKING:
         CompareOptions,
         Contents,
         DrillOptions,
+        DumpFile,
         DumpOptions,
         DumpProof,
         DumpSink,
         EngineContext,
         ExportOptions,
+        ForeignDump,
         FoundCluster,
         HealRequest,
         Identity,
@@ -359,6 +361,16 @@ class CnpgEngine(EngineSpec):
         from hasteward_cnpg.drill import drill
 
         return drill(context, cluster, manifest, options)
+
+    @hookimpl
+    def read_foreign(
+        self, context: EngineContext, cluster: ClusterRef, file: DumpFile, database: str
+    ) -> ForeignDump:
+        """Read a dump that another tool has made."""
+        del cluster
+        from hasteward_sql.postgresql import read_foreign
+
+        return read_foreign(context, file, database)
 
     @hookimpl
     def put_back(self, context: EngineContext, cluster: ClusterRef, run: str) -> PutBack:

@@ -28,11 +28,13 @@ if TYPE_CHECKING:
         CompareOptions,
         Contents,
         DrillOptions,
+        DumpFile,
         DumpOptions,
         DumpProof,
         DumpSink,
         EngineContext,
         ExportOptions,
+        ForeignDump,
         FoundCluster,
         HealRequest,
         Identity,
@@ -349,6 +351,16 @@ class GaleraEngine(EngineSpec):
         from hasteward_galera.drill import drill
 
         return drill(context, cluster, manifest, options)
+
+    @hookimpl
+    def read_foreign(
+        self, context: EngineContext, cluster: ClusterRef, file: DumpFile, database: str
+    ) -> ForeignDump:
+        """Read a dump that another tool has made."""
+        del cluster
+        from hasteward_sql.mysql import read_foreign
+
+        return read_foreign(context, file, database)
 
     @hookimpl
     def put_back(self, context: EngineContext, cluster: ClusterRef, run: str) -> PutBack:

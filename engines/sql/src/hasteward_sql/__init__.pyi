@@ -4,6 +4,9 @@ from .address import Address as Address
 from .address import Tls as Tls
 from .contents import WITHOUT_ROWS as WITHOUT_ROWS
 from .contents import of_databases as of_databases
+from .foreign import DumpKind as DumpKind
+from .foreign import kind_of as kind_of
+from .foreign import require_no_name as require_no_name
 from .formatting import doubled as doubled
 from .formatting import size_of as size_of
 from .formatting import unseen_space as unseen_space

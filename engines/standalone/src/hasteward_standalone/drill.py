@@ -1,4 +1,4 @@
-"""The scratch server of ``hasteward verify``, for each kind of database."""
+"""The scratch server of ``hasteward verify`` and ``import``, for each kind of database."""
 
 from __future__ import annotations
 
@@ -8,7 +8,9 @@ from hasteward import (
     PODS,
     ClusterRef,
     DrillOptions,
+    DumpFile,
     EngineContext,
+    ForeignDump,
     Json,
     Manifest,
     Place,
@@ -41,6 +43,11 @@ def drill(
     return in_a_pod(
         kind, context, cluster, manifest, options, helper=pod.helper, pods=pod.pods, hosts=pod.hosts
     )
+
+
+def read_foreign(context: EngineContext, cluster: ClusterRef, file: DumpFile, database: str) -> ForeignDump:
+    """Read another tool's dump as one of the cluster's ``--db-type``."""
+    return operations_on(context, cluster, parse_settings(context.options)).read_foreign(file, database)
 
 
 def describe_scratch_pod(

@@ -17,11 +17,13 @@ if TYPE_CHECKING:
         ClusterRef,
         CompareOptions,
         Contents,
+        DumpFile,
         DumpOptions,
         DumpProof,
         DumpSink,
         EngineContext,
         ExportOptions,
+        ForeignDump,
         Identity,
         KeptData,
         LiveData,
@@ -114,6 +116,15 @@ class DatabaseOperations(ABC):
             f" this backup has format {source.manifest.format}",
             hint=Hint(Suggestion("diff", cluster.flags), "   (without --rows)"),
             code="option.invalid",
+        )
+
+    def read_foreign(self, file: DumpFile, database: str) -> ForeignDump:
+        """Read a dump that another tool has made. `database` names one that it does not name."""
+        del file, database
+        raise InvalidInput(
+            f"{self.cluster} is no database, so it has no dumps to import",
+            hint="name the cluster of the dump's database; for files, unpack them and make a backup",
+            code="engine.unsupported",
         )
 
     def identify(self) -> tuple[Identity, Place] | None:

@@ -42,12 +42,14 @@ if TYPE_CHECKING:
         ContainerUse,
         Contents,
         DrillOptions,
+        DumpFile,
         DumpLayout,
         DumpOptions,
         DumpProof,
         DumpSink,
         EngineContext,
         ExportOptions,
+        ForeignDump,
         FoundCluster,
         Identity,
         KeptData,
@@ -315,6 +317,15 @@ class StandaloneEngine(EngineSpec):
         from hasteward_standalone.drill import drill
 
         return drill(context, cluster, manifest, options)
+
+    @hookimpl
+    def read_foreign(
+        self, context: EngineContext, cluster: ClusterRef, file: DumpFile, database: str
+    ) -> ForeignDump:
+        """Read a dump that another tool has made of this kind of database."""
+        from hasteward_standalone.drill import read_foreign
+
+        return read_foreign(context, cluster, file, database)
 
     @hookimpl
     def put_back(self, context: EngineContext, cluster: ClusterRef, run: str) -> PutBack:

@@ -32,6 +32,7 @@ if TYPE_CHECKING:
     from hasteward_commands.protection_port import StoreProtection
     from hasteward_commands.repositories.results import NamedRepository
     from hasteward_kit.domain.kept_data import KeptData
+    from hasteward_kit.scratch.foreign import DumpFile, ForeignDump
     from hasteward_kit.scratch.port import DrillOptions, ScratchServer
 
 
@@ -96,6 +97,18 @@ class CommandEngineHooks(EngineHooks):
         reach the source cluster. Server and data MUST be removed in every case. `on_this_machine` and
         `in_a_pod` do all of this. The members of the cluster are not touched; about them, only the API is
         read. Optional.
+        """
+        raise NotImplementedError
+
+    @hookspec
+    def read_foreign(
+        self, context: EngineContext, cluster: ClusterRef, file: DumpFile, database: str
+    ) -> ForeignDump:
+        """Read a dump that another tool has made, and say how ``hasteward import`` turns it into a backup.
+
+        `database` is the name for a database that the dump does not name, or "". MUST read the whole `file`,
+        raise `cut_dump` if it is seen to be incomplete, and InvalidInput if it is no dump of this database.
+        MUST NOT connect to anything. The hook `drill` then gets a manifest that `is_foreign`. Optional.
         """
         raise NotImplementedError
 

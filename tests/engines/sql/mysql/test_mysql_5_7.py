@@ -3,7 +3,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import os
 import tempfile
 from collections.abc import Iterator
@@ -22,6 +21,7 @@ from tests.engines.sql.mysql.support.mysql_kit import (
     MySQL,
     needs_mysql,
     needs_mysql_5_7,
+    running,
 )
 from tests.engines.standalone.support import standalone_kit
 
@@ -34,19 +34,6 @@ GRANTS = (
     "SHOW GRANTS FOR app@localhost; SHOW CREATE USER app@localhost;"
     " SHOW GRANTS FOR `o'neil`@localhost; SHOW CREATE USER `o'neil`@localhost"
 )
-
-
-@contextlib.contextmanager
-def running(programs: Path, *options: str) -> Iterator[MySQL]:
-    with tempfile.TemporaryDirectory(prefix="hs5-", dir="/tmp") as folder:
-        server = MySQL(Path(folder), programs)
-        try:
-            server.start(*options)
-            password = standalone_kit.PASSWORD.replace("\\", "\\\\").replace("'", "''")
-            server.sql(f"ALTER USER root@localhost IDENTIFIED BY '{password}'", password="")
-            yield server
-        finally:
-            server.stop()
 
 
 @pytest.fixture

@@ -21,6 +21,7 @@ from hasteward.domain.errors import Refused
 from hasteward.domain.option import Value
 from hasteward.domain.restore.server_share import ServerShare
 from hasteward.domain.snapshots.gaps import BackupGap
+from hasteward.domain.snapshots.listing import SnapshotEntry
 from hasteward.domain.snapshots.selection import Selection
 from hasteward.pipelines.backup.run import BackupOptions, BackupResult, backup
 from hasteward.pipelines.repair.rollback import UndoResult
@@ -29,6 +30,8 @@ from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext, RestoreOptions, Run, TakeoverOptions, Tuning
 from hasteward.ports.host import Host, HostRef
 from hasteward.testing import load_engine
+from hasteward_commands.imports.files import local_dump
+from hasteward_commands.imports.pipeline import import_dump
 from hasteward_commands.kept.pipeline import DiscardResult, discard, list_kept
 from hasteward_commands.undo.pipeline import undo
 from hasteward_commands.verify.pipeline.run import VerifyParameters, verify
@@ -180,11 +183,13 @@ class MariaDB:
     def content(self, *schemas: str) -> str:
         """The mariadb-dump output of some schemas."""
         options = ["--skip-dump-date", "--routines", "--events", "--triggers", "--databases", *schemas]
+        return self.dump(*options).decode("utf-8", "backslashreplace")
+
+    def dump(self, *options: str) -> bytes:
+        """The output of mariadb-dump."""
         done = subprocess.run(
             ["mariadb-dump", "--no-defaults", "-uroot", f"--socket={self.socket}", *options],
             capture_output=True,
-            encoding="utf-8",
-            errors="backslashreplace",
             env=dict(os.environ) | {"MYSQL_PWD": PASSWORD},
             check=False,
             timeout=60,
@@ -278,10 +283,21 @@ class Steward:
         request = RestoreParameters(options=TakeoverOptions(databases=databases))
         return restore(engine(), self.context(), CLUSTER, self.repository, request)
 
-    def verify(self, **options: Any) -> VerifyResult:
-        """Verify the newest backup, with these `DrillOptions`."""
-        request = VerifyParameters(options=DrillOptions(**options))
+    def verify(self, snapshot: str = "latest", **options: Any) -> VerifyResult:
+        """Verify a backup, with these `DrillOptions`."""
+        request = VerifyParameters(snapshot, options=DrillOptions(**options))
         return verify(engine(), self.context(), CLUSTER, self.repository, request)
+
+    def imported(self, path: Path, database: str = "", **options: Any) -> SnapshotEntry:
+        """Import another tool's dump, with these `DrillOptions`."""
+        context = self.context()
+        with local_dump(str(path), context.run.started) as file:
+            scratch = DrillOptions(**options)
+            entry = import_dump(
+                engine(), context, CLUSTER, self.repository, file, database=database, scratch=scratch
+            )
+        assert entry is not None
+        return entry
 
     def undo(self, run: str = "", **options: Value) -> UndoResult:
         return undo(engine(), self.context(**options), CLUSTER, run)

@@ -9,9 +9,9 @@ import pytest
 from toy_cli import CLUSTER, STORE, Cli
 
 from hasteward import Remediation, RepairRequest, Target
-from hasteward.pipelines.repair.branches import SavedBranch, saved_branches
 from hasteward.pipelines.repair.run import RepairResult
 from hasteward.testing import Killed, ToyWorld
+from hasteward_commands.repair.branches import SavedBranch, saved_branches
 from hasteward_testing.toy.triage import GARBLED
 
 REPAIR = ("repair", *CLUSTER, "--yes")

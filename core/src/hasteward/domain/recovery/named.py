@@ -52,23 +52,28 @@ def noun_for(snapshot_type: str) -> str:
 
 
 def _as_backup(snapshot: Snapshot) -> Snapshot:
-    """Return the snapshot with the type ``backup`` if it is a recovered snapshot.
+    """Return the snapshot with the type ``backup`` if it is recovered or imported.
 
-    A recovered snapshot that is named by its id can be used wherever a backup can.
+    Such a snapshot that is named by its id can be used wherever a backup can.
     """
-    if not snapshot.is_recovered:
+    if not (snapshot.is_recovered or snapshot.is_imported):
         return snapshot
     return replace(snapshot, tags=replace(snapshot.tags, type=SnapshotType.BACKUP))
 
 
-def snapshot_by_id(listed: Sequence[SnapshotEntry], reference: str) -> SnapshotEntry:
-    """Return the only snapshot whose id begins with `reference`, or raise InvalidInput."""
+def require_id(reference: str) -> None:
+    """Raise InvalidInput unless `reference` can be the beginning of a snapshot's id."""
     if len(reference) < _SHORTEST_ID or not all(digit in "0123456789abcdef" for digit in reference):
         raise InvalidInput(
             f"{reference!r} is not a snapshot id",
             hint=Hint("copy an id from: ", Suggestion("get backups")),
             code="snapshot.invalid",
         )
+
+
+def snapshot_by_id(listed: Sequence[SnapshotEntry], reference: str) -> SnapshotEntry:
+    """Return the only snapshot whose id begins with `reference`, or raise InvalidInput."""
+    require_id(reference)
     matching = [entry for entry in listed if entry.snapshot.id.startswith(reference)]
     if len(matching) != 1:
         subject = (

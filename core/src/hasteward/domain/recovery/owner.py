@@ -78,8 +78,8 @@ class SnapshotOwner:
             case IdentityMatch.UNKNOWN if taken.identifiers and isinstance(self.identity.data, Unread):
                 code = "snapshot.no_identity"
                 text = f"{self.cluster} could not be identified, so only its name links it to {about}"
-            case IdentityMatch.UNKNOWN if is_of_machine(self.identity.identifiers):
-                return  # as for all directories in pods, and those that earlier releases have saved
+            case IdentityMatch.UNKNOWN if taken.is_imported or is_of_machine(self.identity.identifiers):
+                return  # as for all imports, directories in pods, and those that earlier releases have saved
             case IdentityMatch.UNKNOWN:
                 code = "snapshot.no_identity"
                 text = f"{about} does not identify its cluster; it is used because the name matches"

@@ -83,8 +83,8 @@ class LossCheck:
     def findings(self, other_gaps: Sequence[StoredGap]) -> LossFindings:
         """Return the gaps about lost data and the pins. `other_gaps` are the engine's gaps."""
         earlier = self._earlier
-        # Recovered snapshots are of arbitrary moments, so they do not form a series.
-        if earlier.tags.type == SnapshotType.RECOVERED:
+        # These snapshots are of arbitrary moments, so they do not form a series.
+        if earlier.tags.type in {SnapshotType.RECOVERED, SnapshotType.IMPORTED}:
             return LossFindings(History())
         if not earlier.comparable:
             return LossFindings(History(), pins=self._pins(None, History(), other_gaps))

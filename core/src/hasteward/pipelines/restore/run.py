@@ -69,7 +69,7 @@ class RestoreParameters:
     hold. `plain_command` is `command` without the options of this restore. `point` is set if a recovery has
     chosen the snapshot, and has reported what it passes over. `base_gaps` are the gaps of the backup that the
     recovery began with. `require_allowed` raises if whoever asks may not have a snapshot. For `was_latest`
-    see `Wish`.
+    see `Wish`. `imported` makes a proven dump of another tool's snapshot, or returns None in a dry run.
     """
 
     snapshot: str = LATEST
@@ -84,6 +84,7 @@ class RestoreParameters:
     base_gaps: tuple[BackupGap, ...] = ()
     require_allowed: Callable[[Snapshot], None] = lambda _: None
     was_latest: bool = False
+    imported: Callable[[SnapshotEntry], SnapshotEntry | None] = lambda entry: entry
 
     def line_about(self, data: PassedOver) -> str:
         """Return the line that says why data is passed over, with commands that can be pasted."""
@@ -382,10 +383,12 @@ class _RestoreRun:
         return _Shrinkage()
 
     def dump_of(self, chosen: SnapshotEntry) -> SnapshotEntry | None:
-        """Return the dump to load: `chosen` itself, or the dump that is made from its captured files.
+        """Return the dump to load: `chosen` itself, or the one that is made from its files or foreign dump.
 
         Making that dump has a plan of its own. Return None if that plan is not approved.
         """
+        if not chosen.snapshot.tags.proof:
+            return self.request.imported(chosen)
         if not is_capture(self.engine, chosen):
             return chosen
 

@@ -40,6 +40,7 @@ from .facts.quoting import batches as batches
 from .facts.quoting import identifier as identifier
 from .facts.quoting import option_file as option_file
 from .facts.quoting import qualified as qualified
+from .foreign.run import read_foreign as read_foreign
 from .recovery.accidents import list_changes as list_changes
 from .recovery.binlog.log_events import gtids_by_domain as gtids_by_domain
 from .recovery.binlog.logs import find_logs as find_logs

@@ -34,10 +34,11 @@ from hasteward import (
     Untried,
     Warned,
     capture,
+    is_foreign,
     some_of,
 )
-from hasteward_sql.mysql.collect.accounts import split_account_name
-from hasteward_sql.mysql.collect.catalog import PUBLIC, account_name, read_account_names
+from hasteward_sql.mysql.collect.accounts import drop_accounts_sql, split_account_name
+from hasteward_sql.mysql.collect.catalog import PUBLIC, RECOVERING, account_name, read_account_names
 from hasteward_sql.mysql.collect.client import Flavour, Server, as_hex, connect, one_line, release
 from hasteward_sql.mysql.collect.server_setup import (
     DATADIR_VARIABLES,
@@ -50,10 +51,11 @@ from hasteward_sql.mysql.dump.inventory import Definition, Digests, DumpInventor
 from hasteward_sql.mysql.dump.run import dump
 from hasteward_sql.mysql.facts.compatibility import without_default_role
 from hasteward_sql.mysql.facts.manifest import catalog_of, has_exact_floats
+from hasteward_sql.mysql.facts.quoting import account
 from hasteward_sql.mysql.facts.reach import SCRATCH_OPTIONS
 from hasteward_sql.mysql.facts.rejections import object_failed
 from hasteward_sql.mysql.restore.run import restore
-from hasteward_sql.mysql.scratch_programs import find_server, short_release
+from hasteward_sql.mysql.scratch_programs import find_nearest_server, find_server, short_release
 
 _USER: Final = "root"
 #: the options of a server that opens no port, writes no binary log, and does nothing by itself
@@ -119,10 +121,10 @@ _PLUGIN_HINT: Final = (
 _NO_SUCH_PLUGIN: Final = "ERROR 1524 "
 #: errors that no setting causes in a server that is not older than the source: a syntax error, a duplicate
 #: key, a row that does not fit its table
-_UNLOADABLE: Final = r"ERROR (1064|1062|1136) "
+UNLOADABLE: Final = r"ERROR (1064|1062|1136) "
 #: The hint for each pattern of a server's error.
 _HINTS: Final = {
-    _UNLOADABLE: "verify it again; if this recurs with the source's own version, the backup does not load",
+    UNLOADABLE: "verify it again; if this recurs with the source's own version, the backup does not load",
     r"ERROR 1298 ": "install tzdata and the server's program for time zones, or give --scratch-image IMAGE",
     r"ERROR (1128|1286|1524|4161) ": _PLUGIN_HINT,
     r"ERROR (1071|1118|1709) ": "--scratch-setting innodb_page_size=SIZE   # that of the source",
@@ -134,7 +136,7 @@ _HINTS: Final = {
 }
 
 
-def _hint_for(message: str) -> str:
+def hint_for(message: str) -> str:
     """Return advice for an error message of the scratch server, or "" if the error is not a known one."""
     for pattern, hint in _HINTS.items():
         if re.search(pattern, message):
@@ -149,10 +151,10 @@ def _error_for_skipped(skipped: Sequence[SkippedObject]) -> RunFailed | Untried:
     fault.
     """
     texts = [object_failed(bad.database, bad.kind, bad.name, bad.reason).message for bad in skipped]
-    # An error with a hint is one that a setting can cause, except for `_UNLOADABLE`. The patterns expect a
+    # An error with a hint is one that a setting can cause, except for `UNLOADABLE`. The patterns expect a
     # space after the error number.
-    hints = [_hint_for(bad.reason.replace(":", " ")) for bad in skipped]
-    if all(hints) and _HINTS[_UNLOADABLE] not in hints:
+    hints = [hint_for(bad.reason.replace(":", " ")) for bad in skipped]
+    if all(hints) and _HINTS[UNLOADABLE] not in hints:
         return Untried(some_of(texts, "; "), hint=hints[0])
     return RunFailed(some_of(texts, "; "), code=OBJECT_FAILED)
 
@@ -210,9 +212,9 @@ class MysqlScratch:
             # A failed load has no digest to compare, and on the way to a pod a byte may have changed.
             is_local = isinstance(server.place, HostRef)
             is_conclusive = is_local and server.release >= release(manifest.server_version)
-            if is_conclusive and re.search(_UNLOADABLE, error.message):
+            if is_conclusive and re.search(UNLOADABLE, error.message):
                 raise Unproven(error.message, code="verify.unloadable") from error
-            raise Untried(error.message, hint=_hint_for(error.message)) from error
+            raise Untried(error.message, hint=hint_for(error.message)) from error
         if outcome.skipped:
             rejection = _error_for_skipped(outcome.skipped)
             if isinstance(rejection, Untried) or not may_skip:
@@ -303,7 +305,11 @@ def start(
     datadir_options = " ".join(
         option for option in settings if option.partition("=")[0].endswith(DATADIR_VARIABLES)
     )
-    program = find_server(context, place, flavour, manifest.server_version, preferred=options.programs)
+    version = manifest.server_version
+    if is_foreign(manifest):
+        program, flavour = find_nearest_server(context, place, flavour, version, preferred=options.programs)
+    else:
+        program = find_server(context, place, flavour, version, preferred=options.programs)
     arguments = [folder, flavour, program, datadir_options, *settings, *QUIET]
     answer = capture(context, place, ["env", "LC_ALL=C", "sh", "-c", _START, "sh", *arguments])
     if answer.exit_status != 0:
@@ -322,6 +328,19 @@ def start(
         zone_known=bool(catalog.get("time_zone")),
         exact_floats=has_exact_floats(manifest),
     )
+
+
+def without_accounts(scratch: MysqlScratch) -> MysqlScratch:
+    """Leave the server no account but hasteward's, so that all others, including root, come from its data."""
+    context, server = scratch.context, scratch.server
+    drop_accounts = drop_accounts_sql([account_name(*pair) for pair in read_account_names(context, server)])
+    server.run(
+        context,
+        f"RENAME USER root@localhost TO {account(RECOVERING, 'localhost')}",
+        *drop_accounts,
+        what="removing the accounts",
+    )
+    return replace(scratch, server=replace(server, user=RECOVERING))
 
 
 def _require_scratch_server(context: EngineContext, server: Server, folder: str) -> None:

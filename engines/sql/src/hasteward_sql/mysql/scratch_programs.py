@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 
 from hasteward import DependencyError, EngineContext, Place, capture
-from hasteward_sql.mysql.collect.client import Flavour, one_line
+from hasteward_sql.mysql.collect.client import Flavour, one_line, release
 
 #: Prints the path of each server program, a tab, and its version. A user's PATH often lacks sbin.
 _LIST_SERVERS = r"""
@@ -49,14 +50,60 @@ def find_server(
 
     `preferred` is the folder that the user has named, and must be on the PATH of `place`.
     """
-    answer = capture(context, place, ["env", "LC_ALL=C", "sh", "-c", _LIST_SERVERS])
-    lines = answer.stdout.decode(errors="replace").splitlines()
-    installed = dict(line.split("\t", 1) for line in lines if "\t" in line)
+    installed, said = _installed_servers(context, place)
     if program := choose_server(installed, version, preferred=preferred):
         return program
-    found = one_line("; ".join(installed.values()) + f" {answer.stderr}") or "found no mariadbd or mysqld"
-    raise DependencyError(
-        f"the scratch server needs the programs of {flavour} {short_release(version)}: {found}",
+    raise _no_server_error(f"{flavour} {short_release(version)}", installed, said)
+
+
+def find_nearest_server(
+    context: EngineContext, place: Place, flavour: Flavour, version: str, *, preferred: str = ""
+) -> tuple[str, Flavour]:
+    """Return the program in `place` that best fits a foreign dump of `version`, and its product."""
+    installed, said = _installed_servers(context, place)
+    if not installed:
+        raise _no_server_error("MariaDB or MySQL", installed, said)
+    program = nearest_server(installed, flavour, version, preferred=preferred)
+    return program, _flavour_in(installed[program])
+
+
+def nearest_server(
+    installed: Mapping[str, str], flavour: Flavour, version: str, *, preferred: str = ""
+) -> str:
+    """Return the program in the folder `preferred`; or else of the same product, and the oldest that is no
+    older than `version`, because what it dumps can be restored into no older server.
+    """
+
+    def distance(program: str) -> tuple[object, ...]:
+        number = re.search(r" Ver (\d\S*)", installed[program])
+        own = release(number[1] if number else "")[:2]
+        is_older = own < release(version)[:2]
+        is_other_product = _flavour_in(installed[program]) is not flavour
+        return (
+            not program.startswith(preferred),
+            is_other_product,
+            is_older,
+            [-n if is_older else n for n in own],
+        )
+
+    return min(installed, key=distance)
+
+
+def _flavour_in(answer: str) -> Flavour:
+    return Flavour.MARIADB if "MariaDB" in answer else Flavour.MYSQL
+
+
+def _installed_servers(context: EngineContext, place: Place) -> tuple[dict[str, str], str]:
+    """Return each server program's answer to --version, and what they wrote to stderr."""
+    answer = capture(context, place, ["env", "LC_ALL=C", "sh", "-c", _LIST_SERVERS])
+    lines = answer.stdout.decode(errors="replace").splitlines()
+    return dict(line.split("\t", 1) for line in lines if "\t" in line), answer.stderr
+
+
+def _no_server_error(wanted: str, installed: Mapping[str, str], said: str) -> DependencyError:
+    found = one_line("; ".join(installed.values()) + f" {said}") or "found no mariadbd or mysqld"
+    return DependencyError(
+        f"the scratch server needs the programs of {wanted}: {found}",
         hint="--programs DIR   # or --scratch-image IMAGE for a pod",
         code="scratch.programs",
     )

@@ -53,6 +53,7 @@ from .facts.outside import NO_FOREIGN_TABLES as NO_FOREIGN_TABLES
 from .facts.quoting import literal as literal
 from .facts.release import Release as Release
 from .facts.role import ServerRole as ServerRole
+from .foreign.run import read_foreign as read_foreign
 from .names import BUILTIN_DATABASES as BUILTIN_DATABASES
 from .names import NEW_PREFIX as NEW_PREFIX
 from .names import OLD_PREFIX as OLD_PREFIX

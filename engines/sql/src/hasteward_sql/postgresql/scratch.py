@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
+from pathlib import Path
 from typing import Final, cast
 
 from hasteward import (
@@ -36,6 +37,7 @@ from hasteward import (
     Warned,
     capture,
     download,
+    is_foreign,
 )
 from hasteward_sql.postgresql.collect.capacity import free_memory
 from hasteward_sql.postgresql.collect.catalog import read_globals
@@ -93,16 +95,16 @@ _DEFAULT_SETTINGS: Final = {
     "fsync": "off",
     "full_page_writes": "off",
 }
-#: Arguments: the folder, the superuser, the major version, the server's options, lines of postgresql.conf. A
-#: line that starts with "?" is left out, and printed, if the server rejects it. So is a line with "~", but
-#: silently. Such lines are tried together first. The server runs without network if we may create a
-#: network namespace.
+#: Arguments: the folder, the superuser, the major version ("" for any), the server's options, lines of
+#: postgresql.conf. A line that starts with "?" is left out, and printed, if the server rejects it. So is a
+#: line with "~", but silently. Such lines are tried together first. The server runs without network if we may
+#: create a network namespace.
 _START_SCRIPT = (
     SERVER_FUNCTIONS
     + r"""
 d=$1 u=$2 m=$3 o=$4; shift 4
 v=$(initdb --version) || exit 3
-case $v in *") $m"[!0-9]* | *") $m") ;; *) echo "$v" >&2; exit 4 ;; esac
+case $m:$v in :* | *") $m"[!0-9]* | *") $m") ;; *) echo "$v" >&2; exit 4 ;; esac
 id -un >/dev/null 2>&1 || [ -n "${NSS_WRAPPER_PASSWD:-}" ] || { id -u; id -u postgres; exit 5; }
 mkdir -m 700 "$d/run" "$d/spaces" &&
 initdb -D "$d/data" -U "$u" -A trust -E UTF8 --locale=C --no-sync >"$d/log" 2>&1 ||
@@ -131,6 +133,7 @@ head -n 1 "$d/data/postmaster.pid" >"$d/pid"
 _NO_PROGRAMS = 3
 _OTHER_VERSION = 4
 _NO_USER = 5
+_DEBIAN = Path("/usr/lib/postgresql")
 _INVALID_DEFINITION = "SQLSTATE 42P17"
 _TEXTS: Final = Texts(
     place="the scratch server",
@@ -159,6 +162,7 @@ class PostgresScratch:
     cluster: ClusterRef
     manifest: Manifest
     server: Server
+    folder: str
     as_superuser: bool
     like_source: bool = False
     rejected: str = ""
@@ -349,7 +353,7 @@ def start(
         "sh",
         folder,
         _superuser_name(manifest),
-        str(major),
+        "" if is_foreign(manifest) else str(major),
         isolated,
     ]
     answer = capture(context, place, [*argv, *lines])
@@ -373,6 +377,7 @@ def start(
         cluster,
         manifest,
         server,
+        folder,
         as_superuser=options.as_superuser or superuser_in_pod,
         like_source="configuration" in catalog_of(manifest) and not rejected and not overridden,
         rejected=rejected,
@@ -469,12 +474,23 @@ def _make_tablespaces(context: EngineContext, server: Server, manifest: Manifest
     run_script(context, server.login, script, what="creating tablespaces")
 
 
+def _programs_for(manifest: Manifest) -> str:
+    """Return where Debian installs the server's programs, outside of PATH.
+
+    A foreign dump gets the nearest version that is installed, and if possible no older one.
+    """
+    major = source_major(manifest)
+    if is_foreign(manifest):
+        installed = [int(initdb.parts[-3]) for initdb in _DEBIAN.glob("[1-9][0-9]/bin/initdb")]
+        major = min(installed, key=lambda other: (other < major, abs(other - major)), default=major)
+    return f"{_DEBIAN}/{major}/bin"
+
+
 #: PostgreSQL as a scratch server, for a restore test or a recovery
 POSTGRESQL: Final = ServerKind(
     title=lambda manifest: f"PostgreSQL {manifest.server_version.split(' ')[0]}",
     databases="databases",
-    # Debian installs them here, outside of PATH
-    programs=lambda manifest: f"/usr/lib/postgresql/{source_major(manifest)}/bin",
+    programs=_programs_for,
     start=start,
     port=5432,
     takes_settings=True,

@@ -24,6 +24,7 @@ from hasteward import (
     ServerKind,
     Unproven,
     capture,
+    is_foreign,
 )
 from hasteward_sql import Address
 from hasteward_standalone.mongo.archiving import Archiver
@@ -89,10 +90,10 @@ class MongoScratch:
 def _release(manifest: Manifest) -> str:
     """Return the release of the backup's server, such as ``8.0.``.
 
-    Return "" for old backups, which recorded the version of mongodump instead.
+    Return "" for a foreign dump, and for old backups, which recorded the version of mongodump instead.
     """
     match = re.match(r"\d+\.\d+\.", manifest.server_version)
-    return match[0] if match else ""
+    return match[0] if match and not is_foreign(manifest) else ""
 
 
 def start(

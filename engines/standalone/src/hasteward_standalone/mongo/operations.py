@@ -12,11 +12,13 @@ from hasteward_standalone.operations import DatabaseOperations, KeptDataOperatio
 if TYPE_CHECKING:
     from hasteward import (
         Contents,
+        DumpFile,
         DumpOptions,
         DumpProof,
         DumpSink,
         EngineContext,
         ExportOptions,
+        ForeignDump,
         LiveData,
         Place,
         RestoreOptions,
@@ -76,6 +78,12 @@ class Operations(DatabaseOperations):
             partial(undo.undo_restore, self.context, self.cluster, client),
             partial(kept_use.in_use, self.context, client),
         )
+
+    def read_foreign(self, file: DumpFile, database: str) -> ForeignDump:
+        """Read a dump that another tool has made."""
+        from hasteward_standalone.mongo.foreign import read_foreign
+
+        return read_foreign(file, database)
 
     def scratch_server(self) -> ServerKind:
         """Return the kind of server in which ``verify`` restores."""

@@ -15,11 +15,13 @@ if TYPE_CHECKING:
         ClusterRef,
         CompareOptions,
         Contents,
+        DumpFile,
         DumpOptions,
         DumpProof,
         DumpSink,
         EngineContext,
         ExportOptions,
+        ForeignDump,
         Identity,
         LiveData,
         LoggedChange,
@@ -112,6 +114,12 @@ class Operations(DatabaseOperations):
             partial(mysql.undo_restore, self.context, self.cluster, server),
             partial(in_use, self.context, server),
         )
+
+    def read_foreign(self, file: DumpFile, database: str) -> ForeignDump:
+        """Read a dump that another tool has made."""
+        from hasteward_sql.mysql import read_foreign
+
+        return read_foreign(self.context, file, database)
 
     def scratch_server(self) -> ServerKind:
         """Return the kind of server in which ``verify`` restores."""

@@ -28,11 +28,13 @@ if TYPE_CHECKING:
         ClusterRef,
         CompareOptions,
         Contents,
+        DumpFile,
         DumpOptions,
         DumpProof,
         DumpSink,
         EngineContext,
         ExportOptions,
+        ForeignDump,
         Identity,
         LiveData,
         LoggedChange,
@@ -133,6 +135,12 @@ class Operations(DatabaseOperations):
             lambda run: undo_restore(context, writable(DataOperation.UNDO), run, notes_for=lambda _names: []),
             partial(in_use, context, target),
         )
+
+    def read_foreign(self, file: DumpFile, database: str) -> ForeignDump:
+        """Read a dump that another tool has made."""
+        from hasteward_sql.postgresql import read_foreign
+
+        return read_foreign(self.context, file, database)
 
     def scratch_server(self) -> ServerKind:
         """Return the kind of server in which ``verify`` restores."""

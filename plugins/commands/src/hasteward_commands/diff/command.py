@@ -12,7 +12,7 @@ from hasteward.config.setting import Kind, per_run
 from hasteward.domain.errors import ExitCode, InvalidInput
 from hasteward_commands.export.command import FILE, takes_stdout
 from hasteward_commands.restore.command import AT, BEFORE, recovery_target
-from hasteward_commands.restore.scratch import SCRATCH, scratch_options
+from hasteward_commands.scratch_settings import SCRATCH, scratch_options
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs

@@ -56,7 +56,22 @@ def describe_similar_backups(typed: TypedCommand, *, unknown_cluster: bool = Fal
         if listed and (unknown_cluster or not any(map(wanted.matches, listed))):
             clusters = some_of(list(dict.fromkeys(map(full_cluster_name, listed))))
             return f"has backups of {clusters}", _suggest_command(typed, listed)
+        return _name_foreign_snapshot(typed, list(filter(wanted.matches, listed)))
     return "", ""
+
+
+def _name_foreign_snapshot(typed: TypedCommand, matching: Sequence[Snapshot]) -> tuple[str, str]:
+    """Return a phrase and a hint if the cluster has only imports or another tool's backups."""
+    backups = [snapshot for snapshot in matching if snapshot.tags.type == SnapshotType.BACKUP]
+    candidates = backups + [snapshot for snapshot in matching if snapshot.is_imported]
+    has_own_backup = any(snapshot.tags.proof for snapshot in backups)
+    if has_own_backup or not candidates or "snapshot" not in typed.session.settings:
+        return "", ""
+    newest = max(candidates, key=lambda snapshot: snapshot.time)
+    phrase = (
+        f"has dumps of another tool, which only their id selects; the newest is {describe_snapshot(newest)}"
+    )
+    return phrase, typed.suggest({"snapshot": newest.short_id})
 
 
 def suggest_via(typed: TypedCommand) -> str:

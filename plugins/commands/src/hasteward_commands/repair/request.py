@@ -13,12 +13,12 @@ from hasteward.domain.errors import ExitCode, InvalidInput, Refused
 from hasteward.domain.report import Health
 from hasteward.domain.suggestion import Flag, Flags, Suggestion
 from hasteward.pipelines.repair.advice import with_advice
-from hasteward.pipelines.repair.branches import SavedBranch, saved_branches
 from hasteward.pipelines.repair.run import repair
 from hasteward.pipelines.repair.unpause import unpause
 from hasteward.ports.context import Depth
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 from hasteward_commands import permissions
+from hasteward_commands.repair.branches import SavedBranch, saved_branches
 from hasteward_commands.repair.wording import repair_sentences, unpause_sentences
 from hasteward_commands.triage.request import TriageData, triage_data
 

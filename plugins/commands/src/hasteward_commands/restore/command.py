@@ -15,7 +15,7 @@ from hasteward.cli.shared.output import is_verbose
 from hasteward.config.setting import Kind, Setting, lasting, per_run
 from hasteward.domain.errors import ExitCode
 from hasteward_commands.backup.command import METHOD, require_dump
-from hasteward_commands.restore.scratch import SCRATCH, scratch_options
+from hasteward_commands.scratch_settings import SCRATCH, scratch_options
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
@@ -173,7 +173,6 @@ def _request_factory(inputs: Inputs) -> Callable[..., RestoreRequest]:
         PointInTimeRequest,
         target=recovery_target(inputs, at, before),
         keep_server=settings.flag(KEEP_SERVER.name),
-        scratch=scratch_options(settings),
     )
 
 
@@ -244,6 +243,7 @@ def _work(inputs: Inputs) -> Work:
         selection=selection,
         owner=settings.text(OBJECT.name),
         was_latest=settings.flag(WAS_LATEST.name),
+        scratch=scratch_options(settings),
     )
     text = partial(restore, has_triage=inputs.has_triage(cluster), verbose=is_verbose(settings))
     return Work(request, text, verbosity=Verbosity.CHANGES)
@@ -287,10 +287,10 @@ COMMAND = Command(
     notes={
         "cluster": "Cluster to restore into.",
         "snapshot": "Snapshot id, `latest`, or `latest-verified` (the newest that passed a restore test).",
-        "programs": "With --at or --before: directory of the database binaries on the host of the scratch"
-        " server.",
-        "scratch_namespace": "With --at or --before, for binary logs in Kubernetes: namespace for the pod of"
-        " the scratch server.",
+        "programs": "With --at, --before or another tool's snapshot: directory of the database binaries on"
+        " the host of the scratch server.",
+        "scratch_namespace": "For binary logs or another tool's snapshot in Kubernetes: namespace for the pod"
+        " of the scratch server.",
         "dry_run": "Check and print the plan, but change nothing.",
         "force": "Override the safety checks that allow it. The flag, unlike the variable, also implies"
         " --skip-broken and --replace-table.",

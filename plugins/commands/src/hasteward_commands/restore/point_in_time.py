@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import ExitStack
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
@@ -16,7 +16,6 @@ from hasteward_commands import permissions
 from hasteward_commands.restore.guards import guarded_context
 from hasteward_commands.restore.request import PointInTimeData, RestoreData, RestoreRequest
 from hasteward_commands.restore.temporary_repository import temporary_repository
-from hasteward_kit.scratch.port import DrillOptions
 from hasteward_pitr.port import RecoveryOptions, RecoveryTarget
 from hasteward_pitr.recover.history import ClusterHistory
 from hasteward_pitr.recover.run import recover
@@ -29,13 +28,12 @@ if TYPE_CHECKING:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PointInTimeRequest(RestoreRequest):
     """Restore the moment `target` of the cluster. With `keep_server`, the recovered server stays, and
-    only the databases that `options` name are restored. `scratch` sets that server up. A `snapshot`
-    selects the saved logs that continue it.
+    only the databases that `options` name are restored. A `snapshot` selects
+    the saved logs that continue it.
     """
 
     target: RecoveryTarget
     keep_server: bool = False
-    scratch: DrillOptions = field(default_factory=DrillOptions)
 
     @property
     def _into(self) -> str:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from datetime import datetime
 from functools import partial
 from typing import TYPE_CHECKING, Any, ClassVar
@@ -23,12 +23,13 @@ from hasteward.ports.request import ClusterRequest, RepositoryRequest
 from hasteward_commands import permissions
 from hasteward_commands.error_order import repository_errors_first
 from hasteward_commands.restore.guards import guarded_context
+from hasteward_kit.scratch.port import DrillOptions
 from hasteward_pitr.lineage import default_lineage
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
     from hasteward.domain.recovery.request import PassedOver
-    from hasteward.domain.snapshots.listing import Snapshot
+    from hasteward.domain.snapshots.listing import Snapshot, SnapshotEntry
     from hasteward.plugins import Engine
     from hasteward.ports.context import EngineContext
     from hasteward.ports.repository import Repository
@@ -172,7 +173,7 @@ class RestoreRequest:
     """Restore `snapshot`: an id, or ``latest``. `flags` are the command-line flags that repeat this restore,
     for suggested commands; by default those of the cluster. `selection` is what the cluster's backups are
     known to hold. `owner` is the DatabaseRestore that asks for it, as ``NAME/UID``. `was_latest` means that
-    its plan has chosen the id.
+    its plan has chosen the id. `scratch` sets up the scratch server, if one is needed.
     """
 
     command: ClassVar[str] = "restore"
@@ -184,6 +185,7 @@ class RestoreRequest:
     selection: Selection = WHOLE
     owner: str = ""
     was_latest: bool = False
+    scratch: DrillOptions = field(default_factory=DrillOptions)
 
     def perform(self, run: Execution) -> RestoreData:
         """Load the new data next to the live data, check it, and make it live in a single step."""
@@ -200,7 +202,9 @@ class RestoreRequest:
             repository_errors_first(repository, InvalidInput),
             guarded_context(self.owner, run, self.cluster) as context,
         ):
-            result = restore(engine, context, cluster, repository, self._parameters(run, context))
+            imported = partial(self._import, run, context, repository)
+            parameters = replace(self._parameters(run, context), imported=imported)
+            result = restore(engine, context, cluster, repository, parameters)
             return self._data(run, engine, result)
 
     def _parameters(self, run: Execution, context: EngineContext) -> RestoreParameters:
@@ -218,6 +222,24 @@ class RestoreRequest:
             repository_flags=self.repository.words,
             require_allowed=partial(self._require_allowed, context),
             was_latest=self.was_latest,
+        )
+
+    def _import(
+        self, run: Execution, context: EngineContext, repository: Repository, foreign: SnapshotEntry
+    ) -> SnapshotEntry | None:
+        """Return the import of a snapshot that another tool has made; None in a dry run."""
+        from hasteward_commands.imports.files import dump_in_snapshot
+        from hasteward_commands.imports.pipeline import import_dump
+        from hasteward_commands.imports.request import importing_engine
+
+        engine = importing_engine(run, self.cluster, self.scratch)
+        snapshot = foreign.snapshot
+        file = dump_in_snapshot(context, repository, snapshot.id, f"/{snapshot.path}", snapshot.time)
+        # No live data changes yet, and the real `check_lease` triggers the guards that precede that.
+        context = replace(context, check_lease=lambda: None)
+        source = self.options.from_cluster or self.cluster.cluster
+        return import_dump(
+            engine, context, self.cluster.cluster, repository, file, scratch=self.scratch, saved_as=source
         )
 
     def _require_allowed(self, context: EngineContext, snapshot: Snapshot) -> None:

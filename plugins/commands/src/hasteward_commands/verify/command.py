@@ -10,7 +10,7 @@ from hasteward.cli.shared import CLUSTER, REPOSITORY, SELECTION, SNAPSHOT
 from hasteward.config.setting import Kind, Setting
 from hasteward.domain.errors import ExitCode, InvalidInput
 from hasteward_commands.restore.command import AS_SUPERUSER, PARALLEL
-from hasteward_commands.restore.scratch import SCRATCH, scratch_options
+from hasteward_commands.scratch_settings import SCRATCH, scratch_options
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs

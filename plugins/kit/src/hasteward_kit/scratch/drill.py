@@ -17,6 +17,7 @@ from hasteward.domain.units import size
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import Json
 from hasteward_kit.scratch.folder import ScratchLocation, scratch_folder
+from hasteward_kit.scratch.foreign import is_foreign
 from hasteward_kit.scratch.network import warn_of_network
 from hasteward_kit.scratch.pod import scratch_namespace, scratch_pod
 from hasteward_kit.scratch.port import DrillOptions, ScratchServer
@@ -71,9 +72,18 @@ class ServerKind:
         return data + max(self.empty_size, overhead)
 
     def plan(self, cluster: ClusterRef, manifest: Manifest, where: str) -> Plan:
-        """Return the plan of the restore test. `where` is a phrase such as "on this machine"."""
-        server = self.title(manifest)
+        """Return the plan of the restore test or import. `where` is a phrase such as "on this machine"."""
         room = size(self.room(manifest))
+        if is_foreign(manifest):
+            importing = (
+                Step(f"prepare space for an empty scratch server {where} ({room})", Reversal.REVERSIBLE),
+                Step("load the dump into it, and save a backup of that"),
+                Step("remove it with its data"),
+            )
+            return Plan(
+                f"import {manifest.path} for {cluster}", importing, notes=("the live server is not touched",)
+            )
+        server = self.title(manifest)
         compare = (
             "and compare every file" if manifest.tree else "read it back, and compare that with the backup"
         )

@@ -120,3 +120,17 @@ class MySQL:
     def schemas(self) -> list[str]:
         """The schemas, without the system ones."""
         return user_databases(self.sql("SHOW DATABASES"))
+
+
+@contextlib.contextmanager
+def running(programs: Path, *options: str) -> Iterator[MySQL]:
+    """Run a new server whose root has the tests' password."""
+    with tempfile.TemporaryDirectory(prefix="hs5-", dir="/tmp") as folder:
+        server = MySQL(Path(folder), programs)
+        try:
+            server.start(*options)
+            password = standalone_kit.PASSWORD.replace("\\", "\\\\").replace("'", "''")
+            server.sql(f"ALTER USER root@localhost IDENTIFIED BY '{password}'", password="")
+            yield server
+        finally:
+            server.stop()

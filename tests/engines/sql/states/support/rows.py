@@ -71,7 +71,7 @@ WITHOUT_ROW = {
     ],
     "works with a repository, or in a scratch server": [
         *("verify", "export", "accept", "ls", "stats", "mount", "init", "prune", "check", "copy", "retire"),
-        *("recover", "get backups", "get repositories", "get locks", "vmrestore", "restic", "keep"),
+        *("recover", "get backups", "get repositories", "get locks", "vmrestore", "restic", "keep", "import"),
         *("key list", "key add", "key rotate", "key remove"),
     ],
     "concerns the installation": [

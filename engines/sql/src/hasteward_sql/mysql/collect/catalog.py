@@ -44,7 +44,7 @@ BARRIER_PREFIX = "hasteward_closed_"
 SYSTEM = ("information_schema", "performance_schema", "mysql", "sys")
 #: our account in the scratch server of a recovery; it has no password, and must get into no dump
 RECOVERING = "hasteward.recovery"
-_BUILT_IN_ACCOUNTS = ("mysql.sys", "mysql.session", "mysql.infoschema", "mariadb.sys", "PUBLIC", RECOVERING)
+BUILT_IN_ACCOUNTS = ("mysql.sys", "mysql.session", "mysql.infoschema", "mariadb.sys", "PUBLIC", RECOVERING)
 #: a pseudo-account of MariaDB that can have grants
 PUBLIC = "PUBLIC"
 _PUBLIC_SINCE = (10, 11)
@@ -401,7 +401,7 @@ def read_account_names(context: EngineContext, server: Server) -> list[tuple[str
     return [
         (str(user), None if role == "Y" else str(host))
         for user, host, role in server.rows(context, sql)
-        if user not in _BUILT_IN_ACCOUNTS
+        if user not in BUILT_IN_ACCOUNTS
     ]
 
 

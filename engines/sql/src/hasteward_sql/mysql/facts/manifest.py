@@ -51,6 +51,8 @@ class SchemaEntry(SpansEntry):
     triggered: NotRequired[list[str]]
     #: whether a restore had left it incomplete, so that its tables may have `write_barriers`
     incomplete: NotRequired[bool]
+    #: whether it is from a foreign dump that had its content, but not its character set
+    bare: NotRequired[bool]
 
 
 class CrossingEntry(TypedDict):
@@ -153,6 +155,8 @@ class Catalog(TypedDict):
     #: why a server with a binary log has given neither
     no_position: NotRequired[str]
     server_time: NotRequired[ServerTime]
+    #: only in an import: the accounts that were made up for definers which the dump did not have
+    stand_ins: NotRequired[list[str]]
     #: only in a recovered snapshot
     doubts: NotRequired[list[DoubtEntry]]
     #: by schema, whether each event was enabled in the cluster; the dumped member may not show that

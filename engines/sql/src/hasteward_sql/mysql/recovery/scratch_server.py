@@ -30,18 +30,17 @@ from hasteward import (
     scratch_command,
     warn_of_network,
 )
-from hasteward_sql.mysql.collect.accounts import drop_accounts_sql
-from hasteward_sql.mysql.collect.catalog import RECOVERING, account_name, read_account_names, read_schemas
+from hasteward_sql.mysql.collect.catalog import read_schemas
 from hasteward_sql.mysql.collect.client import Flavour
 from hasteward_sql.mysql.collect.history import read_survey
 from hasteward_sql.mysql.collect.marks import create_marker_sql, incomplete_schemas, interrupted_run
 from hasteward_sql.mysql.dump.run import dump
 from hasteward_sql.mysql.facts.manifest import DoubtEntry, catalog_of
-from hasteward_sql.mysql.facts.quoting import account, identifier
+from hasteward_sql.mysql.facts.quoting import identifier
 from hasteward_sql.mysql.recovery.replay_settings import ReplaySettings, has_zones_of
 from hasteward_sql.mysql.recovery.route import format_utc
 from hasteward_sql.mysql.recovery.visibility import Visibility
-from hasteward_sql.mysql.scratch import MysqlScratch, start
+from hasteward_sql.mysql.scratch import MysqlScratch, start, without_accounts
 
 #: our restores switch these checks off, which the log does not tell
 _LENIENT = {
@@ -88,14 +87,7 @@ def start_scratch_like(
     if server.flavour is Flavour.MYSQL and server.release >= _WITHOUT_MD5:
         # If the component is not installed, only logs that use these functions fail.
         server.attempt(context, "INSTALL COMPONENT 'file://component_classic_hashing'")
-    drop_accounts = drop_accounts_sql([account_name(*pair) for pair in read_account_names(context, server)])
-    server.run(
-        context,
-        f"RENAME USER root@localhost TO {account(RECOVERING, 'localhost')}",
-        *drop_accounts,
-        what="removing the accounts",
-    )
-    return replace(scratch, server=replace(server, user=RECOVERING))
+    return without_accounts(scratch)
 
 
 def load_base(

@@ -132,6 +132,8 @@ class DatabaseEntry(DatabaseProperties, ContentEntry, TablesEntry, ExcludedRowsE
     left_out: NotRequired[list[str]]
     #: the unlogged tables, which have no rows, as ``SCHEMA.TABLE``; only of a standby or a recovery
     unlogged: NotRequired[list[str]]
+    #: true, and only there, if it is from a foreign dump that had its content, but not its properties
+    bare: NotRequired[bool]
     #: Never stored. With ``--owner``, a restore changes the entry, and keeps the stored entry here.
     dumped: NotRequired[DatabaseEntry]
     #: Never stored. With ``--owner``, the statements of policies that the load replaces, and their new text.

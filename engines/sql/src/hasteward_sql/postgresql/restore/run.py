@@ -33,11 +33,18 @@ from hasteward_sql.postgresql.restore.model import (
     IncomingDatabase,
     NotesFor,
     PreparedRestore,
+    ServerSurvey,
 )
 from hasteward_sql.postgresql.restore.non_superuser.fill import fill
+from hasteward_sql.postgresql.restore.preflight.bare_databases import with_local_properties
 from hasteward_sql.postgresql.restore.preflight.closed_copy import closed_copy
 from hasteward_sql.postgresql.restore.preflight.lost_access import AccessCheck, Incoming, check_restore
-from hasteward_sql.postgresql.restore.preflight.new_owner import check_owner, reowned, settings_to_keep
+from hasteward_sql.postgresql.restore.preflight.new_owner import (
+    Reowned,
+    check_owner,
+    reowned,
+    settings_to_keep,
+)
 from hasteward_sql.postgresql.restore.preparation import databases_to_restore, prepare
 from hasteward_sql.postgresql.restore.scripts import timescale
 from hasteward_sql.postgresql.restore.scripts.databases import swap_record
@@ -79,12 +86,8 @@ def restore_snapshot(
         return restore_table(
             context, destination, server, source, options, notes_for=notes_for, check_capacity=check_capacity
         )
-    owner_notes: list[str] = []
-    if options.owner:
-        owner = check_owner(context, destination, server, options.owner)
-        wanted = databases_to_restore(context, destination, server, source, options)
-        kept = {} if options.rename else settings_to_keep(context, destination)
-        source, owner_notes = reowned(source, wanted, owner, kept)
+    source = with_local_properties(context, destination.login, server, source)
+    source, owner_notes = _for_new_owner(context, destination, server, source, options)
     target = prepare(
         context, destination, server, source, options, notes_for=notes_for, check_capacity=check_capacity
     )
@@ -132,6 +135,22 @@ def restore_snapshot(
     if replica_status:
         return replace(outcome, checks=(*outcome.checks, replica_status))
     return outcome
+
+
+def _for_new_owner(
+    context: EngineContext,
+    destination: Destination,
+    server: ServerSurvey,
+    source: RestoreSource,
+    options: RestoreOptions,
+) -> Reowned:
+    """Return the snapshot as ``--owner`` changes it, if that is given."""
+    if not options.owner:
+        return Reowned(source, [])
+    owner = check_owner(context, destination, server, options.owner)
+    wanted = databases_to_restore(context, destination, server, source, options)
+    kept = {} if options.rename else settings_to_keep(context, destination)
+    return reowned(source, wanted, owner, kept)
 
 
 def _check_access(

@@ -135,8 +135,8 @@ def _chronological_key(entry: SnapshotEntry) -> tuple[object, ...]:
     """Return a sort key that puts the snapshot with the older data first.
 
     Positions have whole seconds, so the time of creation breaks ties. That does not apply to a recovered
-    snapshot, whose time of creation says nothing about its data.
+    or imported snapshot, whose time of creation says nothing about its data.
     """
     snapshot = entry.snapshot
-    made = None if snapshot.is_recovered else snapshot.made
+    made = None if snapshot.is_recovered or snapshot.is_imported else snapshot.made
     return entry.position, made or snapshot.time

@@ -143,6 +143,8 @@ def plan_accounts(
         resumed |= unconfined_accounts(marks).intersection([*untouched, PUBLIC])
     owed = read_owed(context, server, survey.schemas)
     expected = {name: [line for line in listed[name] if line not in owed.of(name)] for name in listed}
+    # Nothing says that a definer which exists here needs the privileges of its stand-in.
+    expected |= {name: [] for name in catalog.get("stand_ins", ())}
     missing, lacking = compare_accounts(context, server, expected, stale=stale)
     twins = local_counterparts(context, server, missing, stale=stale) if options.from_cluster else {}
     if options.original_is_gone:  # Only an account with a wildcard host can be locked out by a new account.

@@ -532,7 +532,11 @@ def _build_items(
         )
         taken.add(old)
         names = SwapNames(live_name, new, old, fresh=fresh)
-        item = RestoreItem(name, names, entries[name], live, table=options.table)
+        entry = entries[name]
+        if entry.get("bare") and live.charset:  # The client would load such a dump into the schema as it is.
+            entry = {**entry, "charset": live.charset, "collation": live.collation}
+            entry = {**entry, "comment": live.comment, "encrypted": live.encrypted}
+        item = RestoreItem(name, names, entry, live, table=options.table)
         if reasons := _find_damage(context, server, item, options):
             kept_in = kept_name(job, live_name, taken, lower_case=bool(server.lower_case))
             taken.add(kept_in)

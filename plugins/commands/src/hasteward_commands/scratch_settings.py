@@ -1,4 +1,4 @@
-"""The settings of a scratch server that ``restore --at``, ``diff --at`` and ``verify`` share."""
+"""The settings of a scratch server that ``restore``, ``diff``, ``verify`` and ``import`` share."""
 
 from __future__ import annotations
 
