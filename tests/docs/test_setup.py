@@ -66,7 +66,7 @@ def test_the_commands_lead_to_tested_backups_off_site_and_a_mail(tmp_path: Path)
     init, *tried, timer, status = (step.command for step in steps(PAGE))
     typed = [
         f"{init} --config /etc/hasteward/config.toml",
-        "cat edited.toml >/etc/hasteward/config.toml",
+        """sed "/^db_port/a db_user = '$(id -un)'" edited.toml >/etc/hasteward/config.toml""",
         *tried,
         # no systemd runs there, which the status 20 says
         f"{timer} --scheduler systemd || test $? = 20",
