@@ -80,7 +80,10 @@ TESTS = {
         "plugins/commands/prune/test_histories.py",
         "plugins/commands/prune/test_spared.py",
         "plugins/commands/prune/test_saved_retention.py",
+        "plugins/commands/prune/test_log_rules.py",
+        "plugins/commands/test_holds.py",
     ],
+    "hasteward_commands.holds": ["plugins/commands/test_holds.py", "plugins/commands/copy/test_records.py"],
     "hasteward_commands.copy.rules": [
         "plugins/commands/copy/test_rules.py",
         "plugins/commands/copy/test_records.py",

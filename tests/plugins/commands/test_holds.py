@@ -14,7 +14,7 @@ from hasteward.domain.snapshots.listing import Snapshot, SnapshotTags, entries
 from hasteward.domain.snapshots.pins import Pin, unexpired_pins
 from hasteward_commands.holds import Holds
 from hasteward_commands.prune.leftovers import spent_pins
-from hasteward_commands.prune.rules import apply_holds, decide
+from hasteward_commands.prune.rules import apply_holds, decide, keep_bases
 
 HELD = data(1)
 IMPORTED = data(9, type="imported")
@@ -40,6 +40,29 @@ def test_any_label_survives_its_tag() -> None:
     assert labels([replace(record, tags=SnapshotTags.parse(record.tags.pairs()))]) == [label]
 
 
+def test_a_record_is_a_pin_that_begins_when_the_hold_ends() -> None:
+    def stored(end: datetime, label: str, **tags: str) -> SnapshotTags:
+        return SnapshotTags("", "", "", "pin", subject="toy/db/box", pin=Pin.on(HELD, end, label).tag, **tags)
+
+    first = hold_record("first", HELD)
+    second = hold_record("second", HELD, [first], until=70)
+    release = release_record("release", HELD, [second])
+    again = hold_record("again", HELD, [release])
+
+    never = datetime(8000, 1, 1, tzinfo=UTC)
+    assert [record.tags for record in (first, second, release, again)] == [
+        stored(never, "audit", run="first", reason="keep"),
+        stored(at(70), "audit", run="second", reason="keep", settles="first", expires=at(70).isoformat()),
+        stored(at(1), "", run="release", reason="release", settles="first+second"),
+        stored(never, "audit", run="again", reason="keep", settles="first+release+second"),
+    ]
+
+
+def test_any_record_ends_the_hold_that_an_import_has_by_itself() -> None:
+    assert labels([hold_record("hold", IMPORTED)], IMPORTED) == ["audit"]
+    assert labels([release_record("release", IMPORTED)], IMPORTED) == []
+
+
 def test_a_hold_names_one_backup_under_any_id() -> None:
     others = (data(1, run="other"), data(1, cluster="other"), replace(HELD, path="x"), data(2, run="day1"))
 
@@ -60,6 +83,12 @@ def test_a_label_replaces_only_its_own_hold() -> None:
     assert labels([HOLD, hold_record("short", HELD, [HOLD], until=55)]) == []
     assert labels([HOLD, hold_record("short", HELD, [HOLD], label="deploy", until=55)]) == ["audit"]
     assert labels([hold_record("first", HELD, label="deploy"), HOLD]) == ["audit", "deploy"]
+
+
+def test_a_release_ends_all_labels_whatever_follows_it() -> None:
+    both = [HOLD, hold_record("other", HELD, label="deploy")]
+
+    assert labels([release_record("release", HELD, both), *both]) == []
 
 
 def test_a_hold_is_no_pin_after_a_loss_and_the_reverse() -> None:
@@ -113,6 +142,23 @@ def test_an_import_pushes_nothing_out_and_stays_until_its_hold_ends(
     listed = [*backup(1), *backup(9, type="imported"), *records]
 
     assert plan(listed) == {"day9": decision, "day1": (True, "last; newest proven")}
+
+
+def test_no_policy_removes_an_import() -> None:
+    (decision,) = decide(entries(backup(9, type="imported")), Policy(0, 0, 0, 0), at(60))
+
+    assert (decision.kept, decision.reasons) == (True, ())
+
+
+def test_a_backup_counts_as_pinned_only_if_nothing_else_keeps_it() -> None:
+    pins = [replace(pin_record(data(day), 50 + day), id=f"pin{day}") for day in (1, 2, 3, 4)]
+    listed = [*backup(1), *backup(2), *backup(3), *backup(4), *pins, pin_record(data(3), 59), HOLD]
+    decisions = apply_holds(decide(entries(listed), Policy(1, 0, 0, 0), at(60)), Holds(listed), at(60))
+
+    decisions = keep_bases(decisions, {"day2": "starts the saved logs"})
+
+    assert [decision.after_loss for decision in decisions] == [False, True, False, False]
+    assert decisions[1].reasons == ("pinned until 2026-03-30: shop has gone",)
 
 
 def test_an_import_takes_the_place_of_no_pinned_backup() -> None:

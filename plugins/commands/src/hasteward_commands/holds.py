@@ -79,7 +79,7 @@ class Hold:
             reason=RELEASE if self.is_release else KEEP,
             subject=self.backup.cluster,
             settles="+".join(sorted(self.settles)),
-            expires=self.until.astimezone(UTC).isoformat() if self.until else "",
+            expires=self.until.isoformat() if self.until else "",
             pin=Pin.on(backup, end, self.label).tag,
         )
 
@@ -156,6 +156,6 @@ def _ids_with_settled(holds: Iterable[Hold]) -> frozenset[str]:
 
 
 def describe_hold(label: str, until: datetime | None) -> str:
-    """Return ``"LABEL" until TIME``, or ``"LABEL" until released``."""
-    end = f"{until.astimezone(UTC):%Y-%m-%d %H:%M:%S} UTC" if until else "released"
+    """Return ``"LABEL" until TIME``, or ``"LABEL" until released``. `until` is in UTC."""
+    end = f"{until:%Y-%m-%d %H:%M:%S} UTC" if until else "released"
     return f'"{label}" until {end}'

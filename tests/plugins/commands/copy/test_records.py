@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 from made_snapshots import acceptance, at, backup, data, gap, hold_record, pin_record, record, release_record
 
+from hasteward.domain.recovery.timeline import doubt_id
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotFilter, SnapshotType
 from hasteward_commands.copy.rules import held_backups, missing_backups, missing_holds
 
@@ -106,3 +107,19 @@ def test_a_release_is_copied_although_the_source_has_pruned_the_backup() -> None
     assert copied_with_holds([release], [*backup(1), hold]) == ["release"]
     assert copied_with_holds([release], []) == []
     assert copied_with_holds([*backup(1), hold], [*backup(1), release]) == []
+
+
+def test_a_hold_that_has_ended_brings_no_old_backup() -> None:
+    assert copied_with_holds([*backup(1), hold_record("hold", data(1), until=59)], []) == []
+
+
+def test_a_base_backup_is_copied_only_for_its_logs() -> None:
+    source = [*backup(1, type="base"), *backup(2, type="base")]
+
+    missing, _ = missing_backups(source, [], SnapshotFilter(), bases={"day1"})
+
+    assert [each.backup.id for each in missing] == ["day1"]
+
+
+def test_the_acceptance_of_a_rollback_follows_its_backup() -> None:
+    assert copied([*backup(1), acceptance(doubt_id("day1"))], backup(1)) == ["accepted"]
