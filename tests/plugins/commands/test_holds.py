@@ -145,7 +145,7 @@ def test_an_import_pushes_nothing_out_and_stays_until_its_hold_ends(
 
 
 def test_no_policy_removes_an_import() -> None:
-    (decision,) = decide(entries(backup(9, type="imported")), Policy(0, 0, 0, 0), at(60))
+    (decision,) = decide(entries(backup(9, type="imported")), Policy(1, 0, 0, 0), at(60))
 
     assert (decision.kept, decision.reasons) == (True, ())
 
