@@ -68,6 +68,35 @@ def verify(trial: Trial, server: Server, data: str) -> Iterator[Comparison]:
     yield from trial.against(f"`verify`, {data}", verified, "load and dump", load_and_dump)
 
 
+def importing(trial: Trial, server: Server, data: str) -> Iterator[Comparison]:
+    """By hand, the file is loaded into a running, empty server, which is then backed up by the pipe."""
+    programs = postgres_bin(None)
+    file = server.stored.folder / "foreign.sql"
+    by_hand(server, f"{server.dump} >{file}")()
+
+    def load_and_back_up() -> Taken:
+        with postgresql_server.server(programs, NO_DURABILITY) as socket:
+            line = f"{programs}/psql -Xq <{file} && {programs}/pg_dumpall | restic backup -q --stdin"
+            return pipe(line, **server.stored.at(PIPE), PGHOST=socket, PGUSER="postgres")
+
+    def change_file() -> None:
+        """The same dump is not imported twice."""
+        with file.open("a") as dump:
+            dump.write("--\n")
+
+    imported = ours(server, "import", str(file), *WHERE, "--via", "", "--programs", programs)
+    yield from trial.against(
+        f"`import`, {data}", imported, "load and the pipe", load_and_back_up, change_file
+    )
+
+
+def keeping(trial: Trial, server: Server, data: str) -> Iterator[Comparison]:
+    keep = ours(server, "keep", *WHERE[:6], "--label=bench")
+    yield from trial.against(
+        f"`keep`, {data}", keep, "restic", by_hand(server, "restic tag --set $RANDOM latest")
+    )
+
+
 def copy(trial: Trial, server: Server, data: str) -> Iterator[Comparison]:
     stored = server.stored
     source, target, empty = (stored.folder / name for name in (OURS, "target", "empty-target"))
@@ -125,5 +154,5 @@ def comparisons(trial: Trial) -> Iterator[Comparison]:
         for _ in range(2):
             ours(server, "backup", *server.where)()
             the_pipe(server).back_up(**server.stored.at(PIPE))
-        for part in (reading, copy, verify, replacing):
+        for part in (reading, copy, verify, importing, keeping, replacing):
             yield from part(trial, server, f"{megabytes:,} MB")
