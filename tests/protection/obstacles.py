@@ -88,6 +88,13 @@ def binary_log_off(host: Host) -> None:
     host.nights()
 
 
+def server_stopped(host: Host) -> None:
+    site = host.logging_server("site")
+    was_well(host)
+    host.nights()
+    site.server.stop()
+
+
 def no_position(host: Host) -> None:
     site = host.logging_server("site")
     host.configure("clusters.site", binlog_lock=True)

@@ -42,6 +42,7 @@ class Row:
 
 
 NOT_STARTED = {"mail": "no run has met it; a ping would be missed", "serve": "it would start the job"}
+NO_JOB_YET = dict.fromkeys(("mail", "serve"), "it may be maintenance, until a job fails")
 NO_TIMER = {"serve": "it is used instead of a timer"}
 NO_FILE = dict.fromkeys(("console", "serve", "metric"), "it cannot start without its file")
 
@@ -53,6 +54,7 @@ TABLE = (
     Row(obstacles.moving_folder, "files.moving"),
     Row(obstacles.wiped_five_nights_ago, "backup.shrunk"),
     Row(obstacles.binary_log_off, "recovery.lost", ()),
+    Row(obstacles.server_stopped, "server.down", (), NO_JOB_YET),
     Row(obstacles.no_position, "dump.no_recovery"),
     Row(obstacles.three_of_three_failed, "files.absent"),
     Row(obstacles.service_does_not_stop, "hook.refused", ()),
