@@ -22,7 +22,7 @@ from playwright.sync_api import Page, expect, sync_playwright
 from hasteward_lab.demo.console import run_backdated
 
 from tests.console.support.running_console import OPERATE, VIEW, Console, Machine, started, tokens
-from tests.engines.sql.mysql.support.binlog_kit import logged_site
+from tests.engines.sql.mysql.support.binlog_kit import LoggedSite, logged_site
 
 pytestmark = [
     pytest.mark.servers,
@@ -92,8 +92,9 @@ def damage_the_largest_pack(machine: Machine) -> None:
     pack.write_bytes(content)
 
 
-def carry_out(page: Page, typed: str = "") -> None:
-    if typed:
+def carry_out(page: Page, typed: str = "wiki") -> None:
+    page.wait_for_url("**/plans/*")
+    if page.get_by_label("to confirm").count():
         page.get_by_label("to confirm").fill(typed)
     page.get_by_role("button", name=re.compile("Start the|Accept")).click()
     expect(page.locator("#log:not([data-stream])")).to_have_count(1)
@@ -208,7 +209,7 @@ def test_no_page_offers_what_will_not_happen(machine: Machine) -> None:
             carry_out(page, "wiki ")
             restore = page.url
             page.get_by_role("button", name="Undo this restore").click()
-            carry_out(page, "wiki")
+            carry_out(page)
             page.goto(restore)
             expect(page.locator("main")).to_contain_text("This restore was undone")
             assert page.get_by_role("button", name="Undo this restore").count() == 0
@@ -240,18 +241,43 @@ def test_a_day_is_labelled_where_it_begins_for_the_user(machine: Machine) -> Non
             assert abs(noon.hour + noon.minute / 60 - 12) <= 1.1  # the clocks may be changed that day
 
 
+def console_of(site: LoggedSite) -> contextlib.AbstractContextManager[Console]:
+    """A console that knows the server as wiki, with a backup job."""
+    config = site.tool.folder / "config.toml"
+    config.write_text(f"""
+        [clusters.wiki]
+        engine = "standalone"
+        namespace = "here"
+        cluster = "{site.name}"
+        db_type = "mariadb"
+        via = "{" ".join(site.server.prefix)}"
+        secret_file = "{site.tool.folder}/word"
+        [jobs.backup]
+    """)
+    return started(site.tool.environment, "--config", str(config), *tokens(site.tool.folder))
+
+
+def test_an_import_can_be_restored_but_is_no_backup() -> None:
+    with logged_site() as site:
+        (dump := site.tool.folder / "old.sql").write_text(
+            "CREATE TABLE t (n INT); INSERT INTO t VALUES (7);\n"
+        )
+        site.said("import", str(dump), "--database", "old")
+        with console_of(site) as console, browsing(console) as page:
+            inspect(page, "import")
+            expect(fact(page, "Backups")).to_have_text("No backup")
+            expect(fact(page, "Last backup")).to_have_text("never")
+            row = page.locator(".backups tbody tr")
+            expect(row).to_contain_text(re.compile(r"Imported\s*another tool's dump\s*held until it is released"))
+
+            row.get_by_role("link", name="Restore").click()
+            page.get_by_role("button", name="Show the plan").click()
+            carry_out(page)
+            assert site.numbers("old.t") == "7"
+
+
 def test_lost_rows_saved_logs_and_a_stopped_server_are_shown_as_that() -> None:
     with logged_site("--binlog-format=ROW") as site:
-        config = site.tool.folder / "config.toml"
-        config.write_text(f"""
-            [clusters.wiki]
-            engine = "standalone"
-            namespace = "here"
-            cluster = "{site.name}"
-            db_type = "mariadb"
-            via = "{" ".join(site.server.prefix)}"
-            secret_file = "{site.tool.folder}/word"
-        """)
         site.sql(
             "CREATE TABLE a.pages (PRIMARY KEY (seq)) SELECT seq, md5(seq) AS text FROM a.seq_1_to_50000"
         )
@@ -259,11 +285,10 @@ def test_lost_rows_saved_logs_and_a_stopped_server_are_shown_as_that() -> None:
         site.sql("DELETE FROM a.pages WHERE seq > 1000")
         site.said("backup", status=5)
         site.save_logs()
-        flags = ("--config", str(config), *tokens(site.tool.folder))
-        with started(site.tool.environment, *flags) as console, browsing(console) as page:
+        with console_of(site) as console, browsing(console) as page:
             expect(page.locator("#schedule a").first).to_contain_text("Log backup")
             page.get_by_role("button", name="Accept this gap").click()
-            carry_out(page, "wiki" if page.get_by_label("to confirm").count() else "")
+            carry_out(page)
             page.goto(PAGE)
             settled(page)
             assert page.locator(".growth li span").all_inner_texts() == ["a / pages"]
