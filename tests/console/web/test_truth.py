@@ -268,7 +268,9 @@ def test_an_import_can_be_restored_but_is_no_backup() -> None:
             expect(fact(page, "Backups")).to_have_text("No backup")
             expect(fact(page, "Last backup")).to_have_text("never")
             row = page.locator(".backups tbody tr")
-            expect(row).to_contain_text(re.compile(r"Imported\s*another tool's dump\s*held until it is released"))
+            expect(row).to_contain_text(
+                re.compile(r"Imported\s*another tool's dump\s*held until it is released")
+            )
 
             row.get_by_role("link", name="Restore").click()
             page.get_by_role("button", name="Show the plan").click()
