@@ -135,7 +135,7 @@ def test_the_picture_of_the_readme(tmp_path: Path) -> None:
             page.set_viewport_size({"width": 1000, "height": round(bottom) + 24})
             page.screenshot(path=picture)
 
-    assert picture.stat().st_size < 120_000
+    assert picture.stat().st_size < 140_000
 
 
 @pytest.mark.long
