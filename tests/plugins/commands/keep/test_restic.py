@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 from office import PASSWORD, Office, until
+from stores import needs, rest_server
 
 from hasteward_lab.repository import write_repository
 
@@ -48,6 +49,16 @@ def test_a_hold_and_its_release_reach_the_copy_and_both_prunes(office: Office) -
     assert "1 change to holds copied" in office("copy", "--to", "far").stdout
     assert len(office.data(*PRUNE, *far)["removed"]) == 1
     assert "nothing new" in office("copy", "--to", "far").stdout
+
+
+@needs("restic-rest-server")
+def test_a_backup_is_held_and_released_in_an_append_only_repository(office: Office) -> None:
+    with rest_server(office.folder, options=["--append-only"]) as url:
+        there = ("--backups-path", f"rest:{url}/store/", "--label", "audit")
+        held = office.data("keep", *there)
+        released = office.data("keep", "--release", *there)
+
+    assert held["holds"] == released["released"] == [{"label": "audit", "until": None}]
 
 
 @pytest.mark.parametrize(("paused_before", "is_held"), [("backup", True), ("forget", False)])
