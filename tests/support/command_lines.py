@@ -34,6 +34,7 @@ NOT_ON_FAKES = {
     "copy",
     "diff",
     "get containers",
+    "import",
     "key add",
     "key list",
     "key remove",
@@ -69,6 +70,7 @@ def valid_arguments(command: str, there: tuple[str, ...], folder: Path) -> list[
         "schema": ["backup"],
         "run": ["--config", str(jobs)],
         "restore": ["--yes"],
+        "keep": ["--label", "a while"],
         # these would change the machine that runs the tests
         "config init": ["--dry-run", "--config", str(folder / "first.toml")],
         "install-restic": ["--dry-run", "--from", "restic.bz2", "--sha256", "0" * 64],

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from hasteward_sql.mysql.collect.client import Flavour
 from hasteward_sql.mysql.scratch import start_failure
-from hasteward_sql.mysql.scratch_programs import choose_server
+from hasteward_sql.mysql.scratch_programs import choose_server, nearest_server
 
 INSTALLED = {
     "/opt/old/bin/mariadbd": "/opt/old/bin/mariadbd  Ver 11.8.1-MariaDB for Linux on x86_64",
@@ -27,6 +28,24 @@ DENIED = "mysqld: Can't create directory '/big/data/' (OS errno 13 - Permission 
 )
 def test_the_server_is_chosen_by_its_version(version: str, preferred: str, chosen: str | None) -> None:
     assert choose_server(INSTALLED, version, preferred=preferred) == chosen
+
+
+@pytest.mark.parametrize(
+    ("flavour", "version", "preferred", "chosen"),
+    [
+        (Flavour.MARIADB, "10.3.39-MariaDB", "", "/usr/sbin/mariadbd"),
+        (Flavour.MARIADB, "11.4.2-MariaDB", "", "/opt/old/bin/mariadbd"),
+        (Flavour.MARIADB, "12.1.0-MariaDB", "", "/opt/old/bin/mariadbd"),
+        (Flavour.MYSQL, "5.7.44", "", "/opt/my/bin/mysqld"),
+        (Flavour.MYSQL, "5.7.44", "/opt/new", "/opt/new/bin/mariadbd"),
+    ],
+)
+def test_a_foreign_dump_gets_the_nearest_server(
+    flavour: Flavour, version: str, preferred: str, chosen: str
+) -> None:
+    installed = INSTALLED | {"/opt/my/bin/mysqld": "/opt/my/bin/mysqld  Ver 8.4.3 for Linux on x86_64"}
+
+    assert nearest_server(installed, flavour, version, preferred=preferred) == chosen
 
 
 def test_apparmor_is_named_only_for_a_folder_that_its_profile_denies() -> None:
