@@ -32,7 +32,7 @@ NOT_OURS = {
     "mariadb", "mkdir", "mv", "pass", "pip", "pipx", "psql", "pytest", "python3", "read", "restic", "rm",
     "sed", "set", "sha256sum", "ssh-keyscan", "systemctl", "tail", "tar", "tools/image", "umask", "uv",
     "vacuumdb", "zcat", "docker", "openssl", "curl", "echo", "oauth2-proxy", "chmod", "unset", "git", "vault",
-    "runuser",
+    "runuser", "borgmatic",
 }  # fmt: skip
 #: A command of the example engine, which is not installed here; `tests/downstream` runs it.
 OF_EXAMPLES = {"keyval-tidy", "weights"}
