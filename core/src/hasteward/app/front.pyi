@@ -25,9 +25,11 @@ from hasteward_hosts.first_config.request import FirstConfigRequest as FirstConf
 from hasteward_hosts.first_config.request import SetMailRequest as SetMailRequest
 from hasteward_hosts.first_config.save_logs import SaveLogsRequest as SaveLogsRequest
 from hasteward_commands.status.request import FleetRequest as FleetRequest
+from hasteward_commands.imports.request import ImportRequest as ImportRequest
 from hasteward_commands.init.request import InitRequest as InitRequest
 from hasteward_commands.install_restic.request import InstallResticRequest as InstallResticRequest
 from hasteward_hosts.jobs.request import JobsRequest as JobsRequest
+from hasteward_commands.keep.request import KeepRequest as KeepRequest
 from hasteward_commands.kept.request import KeptRequest as KeptRequest
 from hasteward_commands.keys.request import KeyAddRequest as KeyAddRequest
 from hasteward_commands.keys.request import KeyListRequest as KeyListRequest
@@ -44,6 +46,7 @@ from hasteward_commands.restore.point_in_time import PointInTimeRequest as Point
 from hasteward_operator.policies.request import PoliciesRequest as PoliciesRequest
 from hasteward_commands.prune.request import PruneRequest as PruneRequest
 from hasteward_s3.request import RecoverRequest as RecoverRequest
+from hasteward_commands.keep.request import ReleaseRequest as ReleaseRequest
 from hasteward_commands.repair.request import RepairRequest as RepairRequest
 from hasteward_commands.repositories.request import RepositoriesRequest as RepositoriesRequest
 from hasteward_commands.restore.request import RestoreRequest as RestoreRequest
