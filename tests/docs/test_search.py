@@ -26,7 +26,7 @@ ANSWERS = {
     "upgrade": "start/upgrade",
     "PostgreSQL privileges": "databases/postgresql",
     "PgBouncer": "databases/postgresql",
-    "nightly backup S3 alerts": "operate/schedules",
+    "nightly backup S3 alerts": "start/setup",
     "server lost": "recovery/disaster",
     "PITR": "recovery/pitr",
     "Galera all nodes down": "recovery/repair-mariadb",
