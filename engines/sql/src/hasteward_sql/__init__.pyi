@@ -22,6 +22,9 @@ from .login import login_hint as login_hint
 from .parallel import MIB as MIB
 from .parallel import machine_question as machine_question
 from .parallel import read_machine as read_machine
+from .partial_imports import consent_to_lose as consent_to_lose
+from .partial_imports import may_lack_tables as may_lack_tables
+from .partial_imports import replaces_by_import as replaces_by_import
 from .table_rows import SIZED as SIZED
 from .table_rows import SmallTables as SmallTables
 from .table_rows import TableRows as TableRows

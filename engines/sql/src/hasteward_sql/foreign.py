@@ -13,6 +13,7 @@ from hasteward import DumpFile, EngineContext, InvalidInput, Warned, some_of
 
 #: the size of one read
 CHUNK_BYTES = 1024 * 1024
+UNPACK_HINT = "name one dump; take it out of a tar first, such as: tar -xf backup.tar.gz shop.sql"
 _HEAD_BYTES = 1024
 _UTF16 = (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
 
@@ -57,9 +58,10 @@ def kind_of(file: DumpFile, stream: BufferedReader, accepted: Collection[DumpKin
             code="import.format",
         )
     if kind not in accepted:
+        is_packed = kind is DumpKind.TAR
         raise InvalidInput(
             f"{file.name} is {kind}, and no dump that {product} can load",
-            hint="name another file, or the cluster that it belongs to",
+            hint=UNPACK_HINT if is_packed else "name another file, or the cluster that it belongs to",
             code="import.format",
         )
     return kind

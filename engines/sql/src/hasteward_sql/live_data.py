@@ -26,11 +26,11 @@ def compare_tables(
         tables[item.place[0]] += [item] if item.kind in {"table", "collection"} else []
     losses: list[LostData] = []
     for name, own in tables.items():
-        losses += _losses_in(name, own, _tables_with_rows(manifest, name), live.get(name))
+        losses += _losses_in(name, own, tables_with_rows(manifest, name), live.get(name))
     return LiveData(is_empty=not any(any(own.values()) for own in live.values()), losses=tuple(losses))
 
 
-def _tables_with_rows(manifest: Manifest, database: str) -> set[str] | None:
+def tables_with_rows(manifest: Manifest, database: str) -> set[str] | None:
     """Return the tables of which the backup has rows, or None if it has not measured them."""
     entries = manifest.catalog.get("databases") or manifest.catalog.get("schemas") or {}
     rows = entries.get(database, {}).get("rows")

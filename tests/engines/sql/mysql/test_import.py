@@ -120,6 +120,61 @@ def test_a_users_table_in_the_servers_schema_is_a_gap(shop: Any, steward: Any, t
     assert [gap.subject for gap in steward.imported(dump).gaps] == ["mysql.mine"]
 
 
+@pytest.mark.parametrize(
+    ("options", "absent"),
+    [
+        ((), "function small.f"),
+        (("--routines", "--ignore-table=small.u"), "table small.u"),
+        (("--routines", "--no-data"), "all rows of small"),
+    ],
+)
+def test_a_dump_of_a_part_replaces_the_schema_only_with_force(
+    mariadb: Any, steward: Any, tmp_path: Path, options: Any, absent: str
+) -> None:
+    mariadb.sql(f"{SMALL}; CREATE TABLE u (n INT)")
+    try:
+        snapshot = steward.imported(dumped(mariadb, tmp_path, *options, "small")).snapshot
+
+        with pytest.raises(HastewardError) as caught:
+            steward.restore(snapshot=snapshot.id)
+
+        assert caught.value.message.partition("the imported dump does not have: ")[2] == absent
+        assert steward.restore(snapshot=snapshot.id, force=True).lacks == ()
+    finally:
+        mariadb.sql("DROP DATABASE small; DROP USER app@localhost")
+
+
+def test_what_has_no_definer_runs_as_root_and_a_warning_of_the_dump_program_is_skipped(
+    mariadb: Any, steward: Any, tmp_path: Path
+) -> None:
+    (tmp_path / "dump").write_text(
+        "mysqldump: [Warning] Using a password on the command line interface can be insecure.\n"
+        "CREATE TABLE t (n INT);\nCREATE VIEW v AS SELECT n FROM t;\nSET sql_mode = 'ANSI_QUOTES';\n"
+        "CREATE FUNCTION f() RETURNS INT DETERMINISTIC RETURN 7;\n"
+        "CREATE TRIGGER seven BEFORE INSERT ON t FOR EACH ROW SET NEW.n = f();\n"
+    )
+    snapshot = steward.imported(tmp_path / "dump", "small").snapshot
+    try:
+        steward.restore(snapshot=snapshot.id)
+
+        assert mariadb.sql("INSERT INTO t VALUES (1); SELECT * FROM v", "small") == "7\n"
+        assert steward.verify(snapshot.id).result == "verified"
+    finally:
+        mariadb.sql("DROP DATABASE IF EXISTS small")
+
+
+@pytest.mark.parametrize("first", [("shop",), ("--databases", "shop")])
+def test_joined_dumps_of_two_schemas_are_not_mixed_into_one(
+    shop: Any, steward: Any, tmp_path: Path, first: Any
+) -> None:
+    (tmp_path / "dump").write_bytes(shop.dump(*first) + shop.dump(BOTH[1]))
+
+    assert failure_of(steward, tmp_path / "dump").message == (
+        f"{tmp_path}/dump joins several dumps, and that of {BOTH[1]}"
+        " would be loaded into the schema before it"
+    )
+
+
 @needs_mysql_5_7
 def test_mysql_5_7_comes_into_mariadb_with_the_accounts_that_it_can_take(
     mariadb: Any, steward: Any, tmp_path: Path

@@ -194,6 +194,24 @@ def test_a_dump_that_does_not_load_is_refused_with_its_first_error(
     assert failure_of(keeper, tmp_path / "dump", "shop").message == f"{tmp_path}/dump does not load: {reason}"
 
 
+@pytest.mark.parametrize(
+    ("options", "absent"),
+    [(("-Fc", "--exclude-table=other"), "table shop.public.other"), (("--schema-only",), "all rows of shop")],
+)
+def test_a_dump_of_a_part_replaces_the_database_only_with_force(
+    server: Any, keeper: Any, tmp_path: Path, options: Any, absent: str
+) -> None:
+    server.psql('CREATE TABLE other (); CREATE TABLE "Größe" (n int) PARTITION BY LIST (n)', "shop")
+    snapshot = keeper.imported(dumped(server, tmp_path, "pg_dump", *options, "shop"), "shop").snapshot
+    server.psql('CREATE TABLE newer PARTITION OF "Größe" DEFAULT', "shop")
+
+    with pytest.raises(HastewardError) as caught:
+        keeper.restore(snapshot=snapshot.id)
+
+    assert caught.value.message == f"this restore would remove what the imported dump does not have: {absent}"
+    assert keeper.restore(snapshot=snapshot.id, force=True).lacks == ()
+
+
 def test_our_own_export_can_be_imported(server: Any, keeper: Any, tmp_path: Path) -> None:
     before = server.content("shop")
     keeper.backup()

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from hasteward import HostRef, Unproven
+from hasteward import HostRef, Refused, Unproven
 
 from tests.engines.standalone.support.mongo_kit import PREFIX, TOOLS, Mongo, connected, mongod, needs_mongo
 from tests.engines.standalone.support.standalone_kit import Steward, local
@@ -56,6 +56,15 @@ def test_an_archive_comes_back(
 
     assert server.content() == before
     assert [user["user"] for user in server.client.admin.command("usersInfo")["users"]] == ["clerk"]
+
+
+def test_an_archive_of_one_collection_does_not_remove_the_others(
+    server: Mongo, keeper: Steward, tmp_path: Path
+) -> None:
+    snapshot = keeper.imported(dumped(server, tmp_path, "--db=shop", "--collection=orders")).snapshot
+
+    with pytest.raises(Refused, match=r"the imported dump does not have: collection shop\.few$"):
+        keeper.restore(snapshot=snapshot.id)
 
 
 def test_an_archive_that_is_cut_is_refused(server: Mongo, keeper: Steward, tmp_path: Path) -> None:

@@ -29,6 +29,7 @@ from hasteward import (
 )
 from hasteward_sql.mysql.collect.catalog import (
     PUBLIC,
+    RECOVERING,
     Account,
     Schema,
     read_account_names,
@@ -62,6 +63,10 @@ _HEADER = b"""--
 SET NAMES utf8mb4;
 
 """
+#: Our account in a scratch server defines what an imported dump creates without naming a definer.
+_OUR_DEFINER = re.compile(rb'(?<=DEFINER=[`"])%s(?=[`"]@)' % re.escape(RECOVERING.encode()))
+#: It is a renamed root, and a dump has that in its place.
+USUAL_DEFINER = ("root", "localhost")
 ACCOUNTS_NOT_DUMPED = "accounts and their grants are not dumped: {} lacks SELECT on mysql.*"
 
 
@@ -267,6 +272,9 @@ class DumpStream:
         rowless, programs, views = map(zlib.decompress, self._prefetched.pop(self.current))
         self._write_units(list(scan([rowless])))
         self._section.close()
+        if self.server.user == RECOVERING:
+            root = USUAL_DEFINER[0].encode()
+            programs, views = _OUR_DEFINER.sub(root, programs), _OUR_DEFINER.sub(root, views)
         self.writer.text("programs", self.current, programs)
         self.writer.text("views", self.current, views)
 

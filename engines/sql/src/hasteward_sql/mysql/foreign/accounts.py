@@ -11,7 +11,13 @@ from collections.abc import Collection, Iterator, Mapping
 
 from hasteward import EngineContext, Gap, some_of
 from hasteward_sql.mysql.collect.accounts import LOCKED
-from hasteward_sql.mysql.collect.catalog import BUILT_IN_ACCOUNTS, PUBLIC, account_name, read_account_names
+from hasteward_sql.mysql.collect.catalog import (
+    BUILT_IN_ACCOUNTS,
+    PUBLIC,
+    RECOVERING,
+    account_name,
+    read_account_names,
+)
 from hasteward_sql.mysql.collect.client import Flavour, Server, as_hex
 from hasteward_sql.mysql.dump.misplaced_tables import is_of_user
 from hasteward_sql.mysql.facts.program_rewrite import User
@@ -172,21 +178,42 @@ def _lost_routines(context: EngineContext, server: Server, of_users: str) -> Ite
         yield Gap("import.routines", text, str(schema), database=str(schema), hint=hint)
 
 
+def schemas_without_definer(context: EngineContext, server: Server) -> list[str]:
+    """Return the schemas with a view or program for which the loaded dump has named no definer."""
+    columns = {
+        "VIEWS": "TABLE_SCHEMA",
+        "TRIGGERS": "TRIGGER_SCHEMA",
+        "ROUTINES": "ROUTINE_SCHEMA",
+        "EVENTS": "EVENT_SCHEMA",
+    }
+    sql = " UNION ".join(
+        f"SELECT {as_hex(column)} FROM information_schema.{table} WHERE DEFINER = '{RECOVERING}@localhost'"
+        for table, column in columns.items()
+    )
+    return [str(schema) for (schema,) in server.rows(context, sql)]
+
+
 def create_missing_definers(
-    context: EngineContext, server: Server, definers: Mapping[User, Collection[str]]
+    context: EngineContext,
+    server: Server,
+    definers: Mapping[User, Collection[str]],
+    stand_ins: Collection[str] = (),
 ) -> list[str]:
     """Create the `definers` that the server lacks, locked, and return their names.
 
-    Each gets the privileges on the schemas of its views and programs, which would not run otherwise.
+    Each gets the privileges on the schemas of its views and programs, which would not run otherwise. So do
+    the `stand_ins` among them, which an earlier call has created.
     """
-    existing = set(read_account_names(context, server))
+    existing = {user for user in read_account_names(context, server) if account_name(*user) not in stand_ins}
     missing = [
         definer for definer in definers if definer not in existing and definer[0] not in BUILT_IN_ACCOUNTS
     ]
     statements = []
     for user, host in missing:
         name = account(user, host)
-        statements.append(f"CREATE ROLE {name}" if host is None else f"CREATE USER {name}{LOCKED}")
+        statements.append(
+            f"CREATE ROLE {name}" if host is None else f"CREATE USER IF NOT EXISTS {name}{LOCKED}"
+        )
         for schema in definers[user, host]:
             pattern = schema.replace("\\", "\\\\").replace("_", "\\_").replace("%", "\\%")
             statements.append(f"GRANT ALL ON {identifier(pattern)}.* TO {name}")

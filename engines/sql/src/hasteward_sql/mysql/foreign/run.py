@@ -11,6 +11,7 @@ from hasteward import (
     DumpSink,
     EngineContext,
     ForeignDump,
+    InvalidInput,
     RunFailed,
     ScratchServer,
     Selection,
@@ -30,8 +31,13 @@ from hasteward_sql.foreign import (
 )
 from hasteward_sql.mysql.collect.client import Flavour, Server, one_line
 from hasteward_sql.mysql.dump.run import dump
+from hasteward_sql.mysql.dump.section_writer import USUAL_DEFINER
 from hasteward_sql.mysql.facts.quoting import identifier
-from hasteward_sql.mysql.foreign.accounts import create_missing_definers, take_over_accounts
+from hasteward_sql.mysql.foreign.accounts import (
+    create_missing_definers,
+    schemas_without_definer,
+    take_over_accounts,
+)
 from hasteward_sql.mysql.foreign.script import SIDE_SCHEMA, SqlOutline, lines, load_script
 from hasteward_sql.mysql.scratch import UNLOADABLE, MysqlScratch, hint_for, without_accounts
 
@@ -53,6 +59,13 @@ def read_foreign(context: EngineContext, file: DumpFile, database: str) -> Forei
             outline.take(line)
     if outline.missing_end:
         raise cut_dump(file, outline.missing_end)
+    if outline.misplaced:
+        raise InvalidInput(
+            f"{file.name} joins several dumps, and that of {some_of(list(outline.misplaced))} would be"
+            " loaded into the schema before it",
+            hint='split it at each "-- Dump completed", and import the parts one by one',
+            code="import.database",
+        )
     bare = ""
     if outline.needs_schema:
         bare = database or outline.header_name
@@ -103,14 +116,19 @@ class _Import:
             if (used := {name or self.bare for name in schemas}.intersection(self.schemas))
         }
         stand_ins = create_missing_definers(context, server, definers)
-        if stand_ins:
-            text = f"definers that the dump only uses get no login: {some_of(stand_ins)}"
-            context.reporter.emit(StepDone("import", text))
         # A dump with --no-create-db selects schemas that it does not create.
         if expected := [name for name in self.schemas if name not in self.outline.created]:
             creations = [f"CREATE DATABASE {identifier(name)}" for name in expected]
             server.run(context, *creations, what="creating the schemas")
         self._load(context, server)
+        if undefined := [name for name in schemas_without_definer(context, server) if name in self.schemas]:
+            text = f"views and programs without a definer get root@localhost, in {some_of(undefined)}"
+            context.reporter.emit(StepDone("import", text))
+            root = create_missing_definers(context, server, {USUAL_DEFINER: undefined}, stand_ins)
+            stand_ins = list(dict.fromkeys(stand_ins + root))
+        if stand_ins:
+            text = f"definers that the dump only uses get no login: {some_of(stand_ins)}"
+            context.reporter.emit(StepDone("import", text))
         proof = dump(context, scratch.cluster, server, sink, Selection(self.schemas), is_recovered=True)
         for gap in gaps:
             context.reporter.emit(gap)

@@ -46,6 +46,12 @@ _REPLICATION = re.compile(
 #: MySQL dumps the rows of these tables of its own schema without creating them
 _STATISTICS = re.compile(rb"[^`]{0,30}`innodb_(?:index|table)_stats`")
 _OWN_TABLESPACE = b"/*!50100 TABLESPACE `mysql` */"
+#: harmless messages of the dump program, which ``2>&1`` or ``docker exec -t`` puts among its output
+_WARNING = re.compile(
+    rb"\S*(?:mysqldump|mariadb-dump)(?:\.exe)?: (?:\[Warning\] |Deprecated program name"
+    rb"|Error: .* when trying to dump tablespaces)"
+    rb"|Warning: (?:Using a password on the command line|A partial dump from a server that has GTIDs)"
+)
 _REMARK = re.compile(rb"\s*(?:--|#|/\*(?!M?!)|\Z)")
 _END = re.compile(rb"(?:;|\$\$|//|\*/)\s*(?:(?:--|#).*)?\Z|\ADELIMITER", re.DOTALL)
 
@@ -71,6 +77,10 @@ class SqlOutline:
     size: int = 0
     #: the schema that the comments of the dump program name
     header_name: str = ""
+    #: the schema that the last such comment names, until the dump selects one
+    announced: str = ""
+    #: the schemas of joined dumps that select none, so that their content would get into another
+    misplaced: dict[str, None] = field(default_factory=dict)
     #: whether tables or rows come before the dump has selected a schema
     needs_schema: bool = False
     selected: list[str] = field(default_factory=list)
@@ -90,12 +100,16 @@ class SqlOutline:
         """Note what the next line shows."""
         self.size += len(line)
         start = line[:_START_BYTES]
-        if _REMARK.match(start):
+        if _REMARK.match(start) or _WARNING.match(start):
             self._take_comment(start)
             return
         self.ends_within_statement = not (line.endswith(b";\n") or _END.search(line[-_START_BYTES:]))
         if not (self.selected or self.needs_schema):
             self.needs_schema = bool(_CONTENT.match(start))
+        if self.announced and _CONTENT.match(start):
+            if self.announced != (self.selected[-1] if self.selected else self.header_name):
+                self.misplaced[self.announced] = None
+            self.announced = ""
         if not start.startswith(_ROWS):
             self._take_statement(start)
 
@@ -107,12 +121,14 @@ class SqlOutline:
         elif match := _VERSION.match(line):
             self.version = self.version or (match[1] or match[2]).decode(errors="replace")
         elif match := _HEADER_NAME.match(line):
-            self.header_name = self.header_name or match[1].decode(errors="replace")
+            self.announced = match[1].decode(errors="replace")
+            self.header_name = self.header_name or self.announced
 
     def _take_statement(self, line: bytes) -> None:
         if match := _SCHEMA.match(line):
             if match[1].upper() == b"USE":
                 self.selected.append(unquoted(match[2]))
+                self.announced = ""
             elif match[1].upper() == b"CREATE DATABASE":
                 self.created.add(unquoted(match[2]))
         elif match := _ENGINE.match(line):
@@ -164,7 +180,9 @@ def load_script(chunks: Iterable[bytes], *, server_schema: bool = False) -> Iter
         if is_skipping or is_statistics or _REPLICATION.match(line):
             is_skipping = not line.rstrip().endswith(b";")
             yield b"\n"
-        elif not is_wanted or SANDBOX.match(line):  # older clients reject that, and ours runs no commands
+        elif not is_wanted or _WARNING.match(line):
+            yield b"\n"
+        elif SANDBOX.match(line):  # older clients reject that, and ours runs no commands
             yield b"\n"
         elif match and match[1].upper() == b"DROP DATABASE":  # it would drop routines that came as rows
             yield b"\n"

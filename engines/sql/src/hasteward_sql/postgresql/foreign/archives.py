@@ -25,7 +25,7 @@ from hasteward import (
     start_download,
     upload,
 )
-from hasteward_sql.foreign import CHUNK_BYTES, DumpKind
+from hasteward_sql.foreign import CHUNK_BYTES, UNPACK_HINT, DumpKind
 from hasteward_sql.postgresql.collect.client import Login, one_line
 from hasteward_sql.postgresql.facts.encoding import decoded
 from hasteward_sql.postgresql.facts.statements import Part
@@ -172,7 +172,7 @@ def _check_tar(file: DumpFile, stream: BufferedReader) -> tuple[bytes, int]:
         held = "several dumps" if contents[1:] else "no dump"
         raise InvalidInput(
             f"{file.name} holds {held} in pg_dump's directory format",
-            hint="name one dump: a file, or a directory with toc.dat",
+            hint=UNPACK_HINT,
             code="import.format",
         )
     return contents[0], size

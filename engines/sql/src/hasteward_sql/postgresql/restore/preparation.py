@@ -13,6 +13,7 @@ from hasteward import (
     RestoreOptions,
     RestoreSource,
 )
+from hasteward_sql.partial_imports import consent_to_lose, replaces_by_import
 from hasteward_sql.postgresql.facts.manifest import DatabaseEntry, RoleEntry, SettingsEntry, catalog_of
 from hasteward_sql.postgresql.facts.quoting import setting_items
 from hasteward_sql.postgresql.names import CRON, NEW_PREFIX, PASSWORDS, kept_name
@@ -48,6 +49,7 @@ from hasteward_sql.postgresql.restore.plan import (
     restore_plan,
 )
 from hasteward_sql.postgresql.restore.preflight import counter_forecast
+from hasteward_sql.postgresql.restore.preflight.absent_from_import import absent_from_import
 from hasteward_sql.postgresql.restore.preflight.admission import check_admission, connection_notes
 from hasteward_sql.postgresql.restore.preflight.builtin_databases import select_databases, skipped_data
 from hasteward_sql.postgresql.restore.preflight.inert_roles import with_inert_roles
@@ -106,6 +108,10 @@ def prepare(
     lacks = list(skipped_data(context, destination.login, source, server, options, restored=wanted))
     for item in () if destination.disposable else items:
         lacks += missing_rows(context, destination.login, source, item)
+    absent = []
+    for item in items if replaces_by_import(manifest, options) else ():
+        absent += absent_from_import(context, destination.login, source, item)
+    given_up = consent_to_lose(absent, options)
     notes += check_needs(destination, server, items, options)
     notes += copies.notes(items, destination.login, force=options.force)
     notes += check_capacity(items, server.wal_growth)
@@ -151,7 +157,7 @@ def prepare(
         notes += counter_forecast.database_notes(source, items)
     notes += [f"role {row['member']} becomes a member of {row['role']}" for row in target.grants]
     plan = _build_plan(target, source, server, [*notes, *target.role_plan.notes, *server_notes])
-    target = replace(target, plan=replace(plan, lacks=tuple(lacks)))
+    target = replace(target, plan=replace(plan, gives_up=(*plan.gives_up, *given_up), lacks=tuple(lacks)))
     return with_inert_roles(target, catalog_of(manifest)) if options.is_copy else target
 
 

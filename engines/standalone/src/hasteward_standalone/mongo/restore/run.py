@@ -13,15 +13,17 @@ from hasteward import (
     Lack,
     LackKind,
     PhaseStarted,
+    Plan,
     Progress,
     RestoreOptions,
     RestoreOutcome,
     RestoreSource,
     RunFailed,
 )
-from hasteward_sql import MIB
+from hasteward_sql import MIB, consent_to_lose, may_lack_tables, replaces_by_import
 from hasteward_standalone.mongo.collect.archive import (
     ArchiveReader,
+    Collection,
     CollectionName,
     Piece,
     Prelude,
@@ -117,6 +119,7 @@ def restore(
     )
     dropped = time_series_to_drop(state, stored, record, force=options.force)
     plan = restore_plan(state, scope, record, options, dropped)
+    plan = _with_absent_collections(plan, state.live(scope.databases), source, stored, options)
     notes = [
         *notes_on_limits(state, source, stored, record),
         *notes_on_needs(source, scope, record),
@@ -126,10 +129,9 @@ def restore(
         notes.insert(0, _NEWER_DATA_NOTE.format(source.manifest.started))
     if options.keep_old and not record.copies and count_replaced(state, record):
         notes.append(_DAMAGE_NOTE)
-    title = (
-        f"restore snapshot {source.snapshot_id[:8]} of {source.manifest.started} into {cluster} in {client}"
-    )
-    if not context.approve(replace(plan, title=title, notes=tuple(notes), lacks=scope.lacks)):
+    if not context.approve(
+        replace(plan, title=_title(source, cluster, client), notes=tuple(notes), lacks=scope.lacks)
+    ):
         return RestoreOutcome(planned_only=True)
 
     with exclusive(context, client, rights, record.home, state) as session:
@@ -161,6 +163,22 @@ def restore(
         switched_off=(*expiries.switched_off, *accounts.switched_off),
         lacks=tuple(Lack(LackKind.ROWS, str(name), _LATE_SERIES) for name in sorted(staging.left_out)),
     )
+
+
+def _title(source: RestoreSource, cluster: ClusterRef, client: Client) -> str:
+    snapshot = f"snapshot {source.snapshot_id[:8]} of {source.manifest.started}"
+    return f"restore {snapshot} into {cluster} in {client}"
+
+
+def _with_absent_collections(
+    plan: Plan, live: Sequence[Collection], source: RestoreSource, stored: Prelude, options: RestoreOptions
+) -> Plan:
+    """Add the `live` collections that an import lacks to what `plan` gives up, or raise Refused."""
+    if not (replaces_by_import(source.manifest, options) and may_lack_tables(source.manifest)):
+        return plan
+    absent = {collection.name.owner for collection in live} - {name.owner for name in stored.names}
+    names = [f"collection {name}" for name in sorted(absent) if not name.collection.startswith("system.")]
+    return replace(plan, gives_up=(*plan.gives_up, *consent_to_lose(names, options)))
 
 
 def _without_skipped(pieces: Iterator[Piece], scope: RestoreScope) -> Iterator[Piece]:

@@ -47,6 +47,7 @@ from hasteward_sql.mysql.facts.program_rewrite import Rewrite, User
 from hasteward_sql.mysql.restore.counters import forecast
 from hasteward_sql.mysql.restore.load.empty_schema import self_contained, stands_alone
 from hasteward_sql.mysql.restore.load.snapshot import RestoreItem
+from hasteward_sql.mysql.restore.preflight.absent_from_import import check_import
 from hasteward_sql.mysql.restore.preflight.accounts import AccountPlan, plan_accounts
 from hasteward_sql.mysql.restore.preflight.copies import (
     check_new_name,
@@ -152,6 +153,7 @@ def prepare(
     check_writable(item.live for item in items)
     replaced = _replaced_schemas(items)
     _check_replaceable(context, server, replaced)
+    given_up = check_import(context, server, manifest, items, options)
 
     accounts = plan_accounts(context, server, source, survey, options, schemas=list(entries))
     items = tuple(replace(item, routine_grants=accounts.routine_grants.get(item.name, ())) for item in items)
@@ -183,9 +185,14 @@ def prepare(
     first_steps += _creation_steps(accounts.to_create, servers, tablespaces)
     plan = _with_lacks(server, _plan(context, cluster, server, source, items=items, options=options), items)
     key_doubts = _key_doubts(context, server, source, items, options)
-    notes = [*key_doubts.notes, *plan.notes, *notes]
-    plan = replace(plan, steps=(*first_steps, *plan.steps), notes=tuple(notes), after=survey.restores.last)
-    plan = replace(plan, lacks=(*plan.lacks, *accounts.lacks))
+    plan = replace(
+        plan,
+        steps=(*first_steps, *plan.steps),
+        gives_up=(*plan.gives_up, *given_up),
+        notes=(*key_doubts.notes, *plan.notes, *notes),
+        lacks=(*plan.lacks, *accounts.lacks),
+        after=survey.restores.last,
+    )
     return RestoreTarget(
         items=items,
         accounts=accounts,
