@@ -15,7 +15,7 @@ from hasteward.cli.render.console import Suggest
 from hasteward.cli.render.hints import completed_lines
 from hasteward.cli.shared import SELECTION
 from hasteward.config.resolve import Origin, Settings
-from hasteward.domain.errors import DependencyError
+from hasteward.domain.errors import DependencyError, ExitCode
 from hasteward.domain.text import without_passwords
 
 _NARROWING = {setting.name for setting in SELECTION}
@@ -49,18 +49,42 @@ def identify_command(work: Assignment, settings: Settings, answer: Envelope) -> 
 
     By the key, notifications recognize later runs of the same work. A job has a name for that; here the
     repository and the explicit selection stand in. There is no job history either, so a backup that sends
-    notifications records its last success in a state file.
+    notifications records its last success in a state file. Any backup of the same data counts as one.
     """
     given = _selection(settings, Origin.FLAG, Origin.ENVIRONMENT)
     work = replace(work, key=f"{work.key} {work.location or settings.file.path} {given}")
     if answer.command != "backup" or not sends_messages(settings) or settings.flag("dry_run"):
         return work
-    file = StateFile("succeeded", work.key)
-    with suppress(DependencyError, KeyError, TypeError, ValueError):
-        if answer.success:
-            file.write({"time": answer.timestamp})
-        return replace(work, succeeded=datetime.fromisoformat(file.read()["time"]))
-    return work
+    if answer.exit_code == ExitCode.INVALID:
+        # A database that the flags name may not exist, and then a wider backup lacks it too.
+        work = replace(work, wider_selection=work.selection)
+    command = StateFile("succeeded", work.key)
+    if answer.success:
+        _write_time(command, answer.timestamp)
+        record_backup(work, answer.timestamp)
+    files = (command, _series_file(work, work.selection), _series_file(work, work.wider_selection))
+    times = [_read_time(file) for file in files]
+    return replace(work, succeeded=max(filter(None, times), default=None), has_worked=bool(times[0]))
+
+
+def record_backup(work: Assignment, time: datetime) -> None:
+    """Record that a job or a command has saved the data of `work`, for the notification of a later failure."""
+    _write_time(_series_file(work, work.selection), time)
+
+
+def _series_file(work: Assignment, selection: str) -> StateFile:
+    return StateFile("succeeded", *work.cluster, work.location, selection)
+
+
+def _write_time(file: StateFile, time: datetime) -> None:
+    with suppress(DependencyError):
+        file.write({"time": time})
+
+
+def _read_time(file: StateFile) -> datetime | None:
+    with suppress(KeyError, TypeError, ValueError):
+        return datetime.fromisoformat(file.read()["time"])
+    return None
 
 
 def _table_name(settings: Settings, name: str) -> str:

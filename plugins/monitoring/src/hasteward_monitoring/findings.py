@@ -100,7 +100,7 @@ def _is_mistake(work: Assignment, answer: Envelope) -> bool:
     The same error is an alarm without a terminal, or if the very command has worked before: a cron line fails
     like that when its database is gone, and nobody reads its output.
     """
-    if not work.is_at_terminal or work.succeeded or not answer.errors:
+    if not work.is_at_terminal or work.has_worked or not answer.errors:
         return False
     is_invalid = answer.exit_code in {ExitCode.USAGE, ExitCode.INVALID}
     is_refused_restore = answer.command == "restore" and answer.exit_code == ExitCode.REFUSED

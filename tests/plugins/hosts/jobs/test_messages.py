@@ -348,10 +348,32 @@ def test_the_alarm_of_a_backup_by_hand_ends_when_a_job_saves_its_data(
     assert host.told("run") == "box: backup OK again"
 
 
+@pytest.mark.parametrize("part", [(), ("--exclude-database", "logs")])
+def test_the_last_good_backup_of_a_failed_one_by_hand_may_be_a_jobs(part: tuple[str], host: Watched) -> None:
+    host.told("backup", "-c", "box", *part, days=0)
+    host.told("run", days=1)
+    host.breaks("box")
+
+    assert host.told("backup", "-c", "box", *part) == "box: backup failed"
+    assert "Last good backup: 2026-01-06 12:00 UTC" in host.body
+
+
+def test_a_job_does_not_stand_in_for_the_backup_of_a_database_that_is_gone(host: Watched) -> None:
+    backup = ("backup", "-c", "box", "--database", "wiki")
+    host.told("run", days=0)
+    host.breaks("box", error=InvalidInput("there is no database wiki"))
+    assert host.told(*backup) == "box: backup failed"
+    assert "Last good backup: unknown" in host.body
+    host.emits()
+
+    assert host.told("run") == ""
+
+
 def test_a_mistake_at_a_terminal_is_no_alarm_and_ends_none(
     host: Watched, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     backup = ("backup", "-c", "box")
+    host.told("run")
     host.breaks("box", error=InvalidInput("there is no such database"))
     assert host.told(*backup) == "box: backup failed", "nobody reads the output of cron"
     monkeypatch.setattr(sys.stdin, "isatty", lambda: True)

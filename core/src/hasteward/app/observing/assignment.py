@@ -27,7 +27,9 @@ class Assignment:
     is_job: bool = False
     #: whether a person has typed the command at a terminal, and reads its answer there
     is_at_terminal: bool = False
-    #: `selection` without the flags that narrow it to some databases or tables
+    #: whether this very command, which is no job, has succeeded before
+    has_worked: bool = False
+    #: the selection of the widest backup that saves this data too
     wider_selection: str = ""
     #: splits a hint into lines; a command that can be pasted becomes a line of its own, a `CommandHint`
     advice: Callable[[str], list[str]] = str.splitlines

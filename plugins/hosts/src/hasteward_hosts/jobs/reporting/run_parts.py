@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from hasteward.app.observing.assignment import Assignment
-from hasteward.cli.assignment import describe_work, sends_messages
+from hasteward.cli.assignment import describe_work, record_backup, sends_messages
 from hasteward.cli.inputs import Inputs
 from hasteward.config.tables import tables
 from hasteward.domain.errors import ExitCode, HastewardError
@@ -39,7 +39,10 @@ def job_parts(
         if done.answer and done.answer.exit_code != ExitCode.INTERRUPTED and not done.skipped:
             # a message about logs must not speak of a backup
             answer = replace(done.answer, command=view.job.task) if view.job.saves_logs else done.answer
-            job_part, *job_findings = parts_of(_assignment(planned, view), answer)
+            work = _assignment(planned, view)
+            if done.answer.command == "backup" and answer.success and not data.dry_run:
+                record_backup(work, answer.timestamp)
+            job_part, *job_findings = parts_of(work, answer)
             parts.append(job_part)
             findings += job_findings
     parts += findings
