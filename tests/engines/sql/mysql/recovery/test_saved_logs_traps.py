@@ -154,7 +154,7 @@ def test_logs_that_were_purged_before_they_were_saved_are_a_break(mysql: bool) -
 def test_a_purge_that_takes_no_unsaved_transaction_is_no_break(site: LoggedSite) -> None:
     insert(site, 2)
     site.save_logs()
-    site.sql("FLUSH BINARY LOGS; FLUSH BINARY LOGS")
+    site.sql("FLUSH BINARY LOGS")
     site.purge()
     insert(site, 3)
     assert "started again" not in planned(site, "--at", moment())
@@ -166,6 +166,16 @@ def test_a_purge_that_takes_no_unsaved_transaction_is_no_break(site: LoggedSite)
     site.replace_server()
     assert "started again" not in site.said("restore", "--at", "latest", "--yes")
     assert site.numbers() == "1,2,3"
+
+
+def test_the_purged_transaction_of_a_deleted_domain_is_a_break(site: LoggedSite) -> None:
+    site.save_logs()
+    site.sql("SET gtid_domain_id = 5; INSERT INTO a.t VALUES (2, ''); FLUSH BINARY LOGS")
+    site.purge()
+    site.sql("FLUSH BINARY LOGS DELETE_DOMAIN_ID = (5)")
+    site.purge()
+
+    assert logs_data(site, status=5)["broken"]
 
 
 def test_the_same_gtids_after_a_reset_are_no_evidence_that_a_purge_took_nothing(site: LoggedSite) -> None:

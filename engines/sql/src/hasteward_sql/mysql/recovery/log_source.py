@@ -290,15 +290,17 @@ def _state_digest(logs: BinaryLogs, gtids: str) -> str:
 
 
 def _was_purged_without_loss(logs: BinaryLogs, saved: LogRange) -> bool:
-    """Return whether the saved file is purged, and the first one left opens with exactly the saved GTIDs.
+    """Return whether the saved file is purged, and the next one opens with exactly the saved GTIDs.
 
-    The rest of that file, and any purged after it, then had no transaction.
+    The rest of the saved file then had no transaction. A later file is no proof: its GTIDs lack a domain that
+    was deleted with ``FLUSH BINARY LOGS DELETE_DOMAIN_ID``, which takes a purge and another file.
     """
     state = saved.details.get(_STATE)
     if not state or saved.file in logs.sizes:
         return False
     first, size = next(iter(logs.sizes.items()))
-    return size > 0 and _state_digest(logs, logs.opening_gtids(first)) == state
+    is_next = file_number(first) == file_number(saved.file) + 1
+    return is_next and size > 0 and _state_digest(logs, logs.opening_gtids(first)) == state
 
 
 def _has_lost_saved_events(logs: BinaryLogs, saved: LogRange, *, oldest: str, saved_at: datetime) -> bool:
