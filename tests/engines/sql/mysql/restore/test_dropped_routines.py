@@ -80,7 +80,20 @@ def test_the_grants_return_to_an_emptied_schema_and_after_an_undo(server: Any, s
 
     steward.undo()
     steward.restore()
-    assert grants(server) >= saved - {REVOKED}
+    assert grants(server) == saved - {REVOKED}
+
+
+def test_an_earlier_undo_brings_no_revoked_grant_back_with_a_dropped_schema(
+    server: Any, steward: Any
+) -> None:
+    saved = grants(server)
+    steward.restore()
+    steward.undo()
+    server.sql(f"{REVOKE} DROP DATABASE s")
+
+    steward.restore()
+
+    assert grants(server) == saved - {REVOKED}
 
 
 @pytest.mark.parametrize(

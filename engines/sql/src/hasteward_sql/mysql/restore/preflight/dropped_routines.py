@@ -5,15 +5,27 @@ A routine that is missing comes back with the grants of the backup. Any other mi
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from hasteward_sql.mysql.collect.accounts import own_grants
 from hasteward_sql.mysql.collect.catalog import INCOMPLETE
 from hasteward_sql.mysql.collect.history import Survey
-from hasteward_sql.mysql.collect.marks import FAILED
+from hasteward_sql.mysql.collect.marks import mark_text
 from hasteward_sql.mysql.dump.definitions import Title, titles_in
 from hasteward_sql.mysql.facts.account_rights import Grant
+from hasteward_sql.mysql.restore.programs.routine_grants import ROUTINE_GRANTS
+
+
+class _Right(NamedTuple):
+    """One privilege of one account on one routine."""
+
+    privilege: str
+    kind: str
+    routine: str
+    grantee: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,10 +62,29 @@ def _is_dropped(grant: Grant, survey: Survey, live: str) -> bool:
     """Return whether the routine of `grant` was dropped from the schema `live` in a way that revokes."""
     if live not in survey.schemas:
         # DROP DATABASE leaves the grants, but an undo or a failed restore drops each routine first.
-        emptied = (kept for kept in survey.kept if kept.undo or FAILED in survey.marks.get(kept.name, {}))
-        return any(kept.live == live for kept in emptied)
+        return _rights_of(grant) <= _rights_set_aside(survey, live)
     present = {(kind.upper(), name.casefold()) for kind, name in _routines_of(survey, live)}
     return (grant.routine_kind.removesuffix(" BODY"), grant.item.casefold()) not in present
+
+
+def _rights_set_aside(survey: Survey, live: str) -> set[_Right]:
+    """Return the rights on routines that an undo or failed restores have dropped with the schema `live`.
+
+    Rights from before a later restore or undo do not count, because a person may have revoked them since.
+    """
+    since = max((kept.job for kept in survey.kept if kept.live == live), default="")
+    rights: set[_Right] = set()
+    for rows in survey.marks.values():
+        if "vacate" in rows and mark_text(rows, "live") == live and mark_text(rows, "job") >= since:
+            for grant in filter(None, map(Grant.of, json.loads(rows.get(ROUTINE_GRANTS, b"[]")))):
+                rights |= _rights_of(grant)
+    return rights
+
+
+def _rights_of(grant: Grant) -> set[_Right]:
+    """Split a grant into its privileges, spelled alike whether the server or a marker table has it."""
+    grantee = grant.grantee.replace("`", "")
+    return {_Right(name, grant.routine_kind, grant.item.casefold(), grantee) for name in grant.privileges}
 
 
 def _routines_of(survey: Survey, live: str) -> set[Title]:
