@@ -547,6 +547,7 @@ class Execution:
             cluster=cluster,
             name=info.cluster,
             again=Suggestion("get runs", arguments=[info.id]),
+            task="logs" if (info.verb, self.method) == ("backup", "logs") else "",
         )
         nested_parts = None if finished.data is None else self.parts_within(finished.data)
         if nested_parts is not None:

@@ -56,7 +56,7 @@ def parts_of(work: Assignment, answer: Envelope) -> list[RunPart]:
     own, so that it is notified and resolved separately. Its `scope` and `job` say which later check can
     resolve it.
     """
-    topic = titled(work.subject, answer.command)
+    topic = titled(work.subject, work.task or answer.command)
     if _is_mistake(work, answer):
         return [RunPart(work.key, topic, kind="mistake")]
     covers = _checked_scopes(work, answer)
@@ -170,9 +170,8 @@ def _failure(work: Assignment, answer: Envelope) -> FailedRun:
     # A message shows the command last, so a hint that followed it with "then" has to be reworded.
     hint = re.sub(r"(?m)^then ", "after the command below, ", hint)
     command = commands[0] if commands else work.again
-    return FailedRun(
-        answer.command, work.repository, code, cause, command, answer.timestamp, work.succeeded, hint
-    )
+    task = work.task or answer.command
+    return FailedRun(task, work.repository, code, cause, command, answer.timestamp, work.succeeded, hint)
 
 
 def _findings(work: Assignment, answer: Envelope) -> Iterator[Fact]:

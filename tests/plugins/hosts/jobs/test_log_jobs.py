@@ -117,6 +117,20 @@ def test_a_break_is_told_once_and_so_is_its_end(host: LoggingHost) -> None:
     assert (host.subjects[1:], host.reasons()) == (["box: logs OK again"], [])
 
 
+def test_the_mail_about_logs_saved_by_hand_does_not_speak_of_backups(host: LoggingHost) -> None:
+    save_logs = ("backup", "-c", "box", "--method", "logs")
+    host("run")
+    host.logs.write()
+    host.logs.reset()
+    host(*save_logs)
+
+    host("run", "backup")
+    host(*save_logs)
+    host(*save_logs)
+
+    assert host.subjects[-1] == "box: logs OK again"
+
+
 def test_the_job_makes_the_backup_that_a_break_needs(host: LoggingHost) -> None:
     host("run")
     host.logs.write()

@@ -25,6 +25,8 @@ class Assignment:
     selection: str = ""
     succeeded: datetime | None = None
     is_job: bool = False
+    #: what messages call the work, if not by its command
+    task: str = ""
     #: whether a person has typed the command at a terminal, and reads its answer there
     is_at_terminal: bool = False
     #: whether this very command, which is no job, has succeeded before
