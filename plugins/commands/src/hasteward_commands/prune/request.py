@@ -121,8 +121,10 @@ class PrunedLogsData(Result):
     @property
     def text(self) -> str:
         """What happens to the pieces, in words."""
-        gone = counted(self.removed + self.superseded, "piece")
-        return f"remove {gone} of saved logs ({self.superseded} superseded), keep {self.kept}"
+        text = "keep all saved logs"
+        if self.removed:
+            text = f"remove {counted(self.removed, 'snapshot')} of saved logs, keep {self.kept}"
+        return f"{text}, and remove {counted(self.superseded, 'duplicate')}" if self.superseded else text
 
 
 @dataclass(frozen=True, slots=True)

@@ -62,5 +62,5 @@ def _status_cell(run: RunRecord, paint: Paint) -> str:
     if run.stage:
         return paint.warn(run.stage)
     if run.state == "failed":
-        return paint.bad(f"failed ({run.exit_code})")
+        return paint.bad(f"failed (exit {run.exit_code})")
     return {"done": paint.good, "killed": paint.bad, "running": paint.warn}[run.state](run.state)

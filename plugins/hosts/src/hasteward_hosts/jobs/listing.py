@@ -94,7 +94,7 @@ def _text(data: ScheduledJobs, paint: Paint) -> Iterable[str]:
     from hasteward.cli.render.units import moment, table
 
     def row(job: ScheduledJob) -> tuple[str, ...]:
-        ending = paint.bad(f"failed ({job.exit_code})") if job.exit_code else paint.good("done")
+        ending = paint.bad(f"failed (exit {job.exit_code})") if job.exit_code else paint.good("done")
         if job.skipped:
             ending = paint.dim("skipped")
         last = (moment(job.last), ending) if job.last else ("never", "")

@@ -30,7 +30,7 @@ def test_a_copy_of_a_pruned_repository_recovers_alone() -> None:
 
         plan = tool.said("prune", *ONLY_THE_LAST, "--dry-run")
         assert re.search(r"keep +starts the saved logs", plan)
-        assert "remove 2 pieces of saved logs (2 superseded), keep 2" in plan
+        assert "keep all saved logs, and remove 2 duplicates" in plan
         save(site, 5)
         token = re.findall(r"--confirm (\w+)", plan)[0]
         assert tool.json("prune", *ONLY_THE_LAST, "--confirm", token)["removed"] == []

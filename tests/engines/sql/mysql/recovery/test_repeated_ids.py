@@ -25,7 +25,7 @@ def test_an_id_that_occurs_twice_is_refused_with_a_command_for_each() -> None:
         site.sql("SET gtid_seq_no = 100; DELETE FROM a.t")
         assert site.gtid == twice
 
-        assert "replay 0 transactions" in site.said("restore", "--before", once, "--dry-run")
+        assert "replay nothing" in site.said("restore", "--before", once, "--dry-run")
         text = site.refusal("--before", twice)
 
         assert f"2 transactions have the id {twice}" in text

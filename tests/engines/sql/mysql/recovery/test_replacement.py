@@ -74,4 +74,4 @@ def test_the_plan_shows_the_last_transaction_that_is_kept_without_its_values() -
 
         assert "with the statement UPDATE a.t SET x = ? WHERE n = ?;" in text
         assert re.search(f"kept is {update} .* --before {update}", text)
-        assert "replay 0 transactions" in site.said("restore", "--before", update, "--dry-run")
+        assert "replay nothing" in site.said("restore", "--before", update, "--dry-run")

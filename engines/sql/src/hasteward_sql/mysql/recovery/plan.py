@@ -112,13 +112,18 @@ def recover(
     site.require_programs(logs.flavour, version)
     site.require_space(needed_bytes)
     last = f", up to {route.gtid} of {format_utc(route.time)}" if route.gtid else ""
+    replay = f"replay {counted(route.transactions, 'transaction')} of {describe_logs(logs)}{last}"
+    if not route.transactions:
+        replay = (
+            f"replay nothing: {describe_logs(logs)} have no transaction between that backup and this moment"
+        )
     steps = (
         Step(
             f"start a scratch {logs.flavour} {site.where} ({rounded_size(needed_bytes)})",
             Reversal.REVERSIBLE,
         ),
         Step(f"load backup {base.snapshot_id[:8]} of {base.manifest.started} into it"),
-        Step(f"replay {counted(route.transactions, 'transaction')} of {describe_logs(logs)}{last}"),
+        Step(replay),
     )
     notes = [
         *map(describe_doubt, route.tables_in_doubt()),
