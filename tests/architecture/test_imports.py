@@ -68,7 +68,10 @@ def test_each_distribution_requires_exactly_what_it_imports(imports: dict[str, s
         # an editable installation lists no modules, but ours are named like their distributions
         imported = {canonicalize_name(providers.get(module, [module])[0]) for module in map(top, names)}
 
-        assert imported == {canonicalize_name(Requirement(line).name) for line in required}, folder
+        # zoneinfo imports tzdata
+        assert imported == {canonicalize_name(Requirement(line).name) for line in required} - {"tzdata"}, (
+            folder
+        )
 
 
 @pytest.mark.always
