@@ -1,4 +1,4 @@
-"""The page "The recommended set-up for one server": its configuration is loaded, and its commands are run."""
+"""The page "The recommended set-up": its configuration is loaded, and its commands are run."""
 
 from __future__ import annotations
 
