@@ -58,7 +58,9 @@ def identify_command(work: Assignment, settings: Settings, answer: Envelope) -> 
     if answer.exit_code == ExitCode.INVALID:
         # A database that the flags name may not exist, and then a wider backup lacks it too.
         work = replace(work, wider_selection=work.selection)
-    command = StateFile("succeeded", work.key)
+    # With another flag it is another command, which may be mistyped.
+    flags = [f"{value.setting.name}={value.shown}" for value in settings.all() if value.origin is Origin.FLAG]
+    command = StateFile("succeeded", work.key, *sorted(flags))
     if answer.success:
         _write_time(command, answer.timestamp)
         record_backup(work, answer.timestamp)
@@ -68,7 +70,7 @@ def identify_command(work: Assignment, settings: Settings, answer: Envelope) -> 
 
 
 def record_backup(work: Assignment, time: datetime) -> None:
-    """Record that a job or a command has saved the data of `work`, for the notification of a later failure."""
+    """Record that a job or a command has saved the data of `work`, for the mail about a later failure."""
     _write_time(_series_file(work, work.selection), time)
 
 

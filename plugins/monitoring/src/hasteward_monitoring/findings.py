@@ -60,7 +60,7 @@ def parts_of(work: Assignment, answer: Envelope) -> list[RunPart]:
     if _is_mistake(work, answer):
         return [RunPart(work.key, topic, kind="mistake")]
     covers = _checked_scopes(work, answer)
-    outcome = RunPart(work.key, topic, covers=covers)
+    outcome = RunPart(work.key, topic, topic=topic, covers=covers)
     if answer.success and not answer.warnings and not gaps_of(answer):
         return [outcome]  # every finding comes from a warning or a gap
     from hasteward_monitoring.scheduling.attention import DAMAGED, GAP, SPACE, attention_reasons

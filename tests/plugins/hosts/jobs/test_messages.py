@@ -369,6 +369,17 @@ def test_a_job_does_not_stand_in_for_the_backup_of_a_database_that_is_gone(host:
     assert host.told("run") == ""
 
 
+def test_a_partial_backup_does_not_call_a_cluster_well_whose_whole_one_has_failed(host: Watched) -> None:
+    partial = ("backup", "-c", "box", "--exclude-database", "logs")
+    host.breaks("box")
+    host.told("backup", "-c", "box")
+    host.told(*partial)
+    host.emits()
+
+    assert host.told(*partial) == "box: backup failed (still)"
+    assert "Resolved:" in host.body
+
+
 def test_a_mistake_at_a_terminal_is_no_alarm_and_ends_none(
     host: Watched, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -382,6 +393,7 @@ def test_a_mistake_at_a_terminal_is_no_alarm_and_ends_none(
     assert [host.told(*backup), host.told("restore", "-c", "box", "--at", "yesterday")] == ["", ""]
     host.emits()
     assert host.told(*backup) == "box: backup OK again"
+    assert host.told(*backup, "--schedule", "nonsense") == ""
     host.breaks("box", error=InvalidInput("there is no such database"))
     assert host.told(*backup) == "box: backup failed", "it has worked before, so it is not mistyped"
 
