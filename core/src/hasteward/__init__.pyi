@@ -102,6 +102,7 @@ from hasteward_kubernetes.domain.quota import scale_quantity as scale_quantity
 
 # Running programs next to the database
 from .ports.host import HostRef as HostRef
+from .ports.host import located as located
 from hasteward_kit.processes.questions import Captured as Captured
 from hasteward_kit.processes.questions import capture_each as capture_each
 from hasteward_kit.processes.questions import Question as Question

@@ -104,7 +104,7 @@ def test_a_precomputed_upload_digest_is_compared_with_what_arrived(
 
 def test_a_consumer_that_stops_reading_fails_with_its_stderr(context: EngineContext, place: HostRef) -> None:
     argv = ["sh", "-c", "echo full >&2; exit 7"]
-    with pytest.raises(RunFailed, match="the load in this host exited with 7: full"):
+    with pytest.raises(RunFailed, match="the load on this host exited with 7: full"):
         upload(context, place, argv, [b"x" * 1_000_000] * 5, what="the load", algorithm=SHA)
 
 
@@ -114,7 +114,7 @@ def test_a_consumer_that_succeeds_before_reading_all_input_is_unproven(
 ) -> None:
     argv = ["sh", "-c", "head -c 1000 >/dev/null; exit 0"]
     given = itertools.repeat(bytes(1000))
-    with pytest.raises(Unproven, match="the load in this host ended before it had read all data"):
+    with pytest.raises(Unproven, match="the load on this host ended before it had read all data"):
         upload(context, place, argv, given, what="the load", algorithm=SHA)
 
 

@@ -50,6 +50,11 @@ class HostRef:
 Place = PodRef | HostRef
 
 
+def located(place: Place | str) -> str:
+    """Return a place with its preposition, for a message: "on this host", or "in" a container or a pod."""
+    return f"{'on' if str(place).startswith('this host') else 'in'} {place}"
+
+
 def is_local(place: Place) -> bool:
     """Return whether the streams of `place` are local pipes, which need no digest at their other end."""
     return isinstance(place, HostRef) and place.is_local

@@ -21,7 +21,7 @@ from typing import Required, TypedDict
 
 from hasteward.domain.errors import ExecLost, InvalidInput, RunFailed, Unproven
 from hasteward.ports.context import EngineContext
-from hasteward.ports.host import Host, HostRef, HostWithLockFiles, Place, is_local
+from hasteward.ports.host import Host, HostRef, HostWithLockFiles, Place, is_local, located
 from hasteward.ports.kubernetes import (
     ApiNotFound,
     Channel,
@@ -166,7 +166,7 @@ def open_stream(context: EngineContext, pod: Place, wrapped: Sequence[str]) -> I
         if not Ending(broken=error).is_lost_exec(pod):
             raise
         raise ExecLost(
-            f"the exec in {pod} was cut: {error.message}", hint=LOST_HINT, code="stream.broken"
+            f"the exec {located(pod)} was cut: {error.message}", hint=LOST_HINT, code="stream.broken"
         ) from error
 
 
@@ -280,7 +280,8 @@ def require_trailer(
     if trailer is None:
         if status is not None and not status.success:
             raise RunFailed(
-                f"{what} in {where} failed: {status.message}{ending.stderr_suffix()}", code="exec.failed"
+                f"{what} {located(where)} failed: {status.message}{ending.stderr_suffix()}",
+                code="exec.failed",
             ).of_program(what, status.exit_code, ending.stderr_quote())
         if ending.is_lost_exec(where):
             raise _lost_before_trailer(what, where, length, ending) from ending.broken
@@ -400,7 +401,9 @@ class Download:
             self.what, self.place, length=receiver.length, tail=tail, nonce=self._nonce, ending=ending
         )
         if trailer.exit_status != 0:
-            message = f"{self.what} in {self.place} exited with {trailer.exit_status}{ending.stderr_suffix()}"
+            message = (
+                f"{self.what} {located(self.place)} exited with {trailer.exit_status}{ending.stderr_suffix()}"
+            )
             error = RunFailed(message, code="dump.failed")
             raise error.of_program(self.what, trailer.exit_status, ending.stderr_quote())
         our_digest = digest.hexdigest()
@@ -453,7 +456,7 @@ def require_same_digest(what: str, pod: Place, theirs: str, ours: str) -> None:
     """Raise Unproven if the digest computed in `pod` differs from the digest computed here."""
     if theirs != ours:
         raise Unproven(
-            f"{what}: the digest made in {pod} ({theirs[:12]}) is not the one here ({ours[:12]})",
+            f"{what}: the digest made {located(pod)} ({theirs[:12]}) is not the one here ({ours[:12]})",
             hint="nothing was kept; run the same command again. If this repeats, check that the command"
             " prefix prints nothing and allocates no terminal",
             code="proof.digest",
@@ -518,12 +521,12 @@ class _Sender:
         tail = bytes(self.stdout)
         trailer = parse_trailer(tail, nonce)
         if trailer is not None and trailer.exit_status != 0:
-            message = f"{what} in {pod} exited with {trailer.exit_status}{self.ending.stderr_suffix()}"
+            message = f"{what} {located(pod)} exited with {trailer.exit_status}{self.ending.stderr_suffix()}"
             error = RunFailed(message, code="load.failed")
             raise error.of_program(what, trailer.exit_status, self.ending.stderr_quote())
         trailer = require_trailer(what, pod, length=self.length, tail=tail, nonce=nonce, ending=self.ending)
         if not self.has_sent_all or trailer.digest == UNREAD:
-            raise Unproven(f"{what} in {pod} ended before it had read all data", code="proof.digest")
+            raise Unproven(f"{what} {located(pod)} ended before it had read all data", code="proof.digest")
         return trailer
 
 
@@ -543,10 +546,12 @@ def _prove_arrival(
     if reply.exit_status != 0:
         ending = Ending(stderr=bytearray(reply.stderr))
         reason = ending.stderr_suffix()
-        error = RunFailed(f"{what} in {pod} exited with {reply.exit_status}{reason}", code="load.failed")
+        error = RunFailed(
+            f"{what} {located(pod)} exited with {reply.exit_status}{reason}", code="load.failed"
+        )
         raise error.of_program(what, reply.exit_status, ending.stderr_quote())
     if len(reply.stdout) < length:
-        raise Unproven(f"{what} in {pod} ended before it had read all data", code="proof.digest")
+        raise Unproven(f"{what} {located(pod)} ended before it had read all data", code="proof.digest")
     require_same_digest(what, pod, theirs=_hex_digest(algorithm, reply.stdout), ours=expected)
     return StreamProof(len(reply.stdout), algorithm, expected, reply.stderr.decode("utf-8", "replace"))
 

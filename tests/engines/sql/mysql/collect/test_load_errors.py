@@ -28,6 +28,6 @@ def test_the_echo_of_a_failed_statement_is_in_no_part_of_the_error(tmp_path: Pat
         server.load(context, [b"SELECT 1;\n"], what="the accounts")
 
     error = caught.value
-    assert error.message == f"the accounts in {server.place} exited with 1: {ERROR}"
+    assert error.message == f"the accounts on this host exited with 1: {ERROR}"
     assert (error.program_status, error.program_stderr, error.code) == (1, ERROR, "load.failed")
     assert "canary" not in repr(vars(error))

@@ -257,7 +257,7 @@ def test_what_cannot_be_is_refused_by_name(keeper: Any, data: Path, tmp_path: Pa
     with pytest.raises(InvalidInput, match="there is no directory or regular file /nowhere/at/all"):
         keeper.backup(path=("/nowhere/at/all",))
     (tmp_path / "void" / ".hasteward-old-J").mkdir(parents=True)
-    with pytest.raises(Refused, match=r"void in this host is empty: .* would hide that"):
+    with pytest.raises(Refused, match=r"void on this host is empty: .* would hide that"):
         keeper.backup(path=(str(tmp_path / "void"),))
     with pytest.raises(InvalidInput, match="needs at least one --path"):
         keeper.backup(path=())

@@ -27,6 +27,7 @@ from hasteward import (
     StreamProof,
     capture,
     capture_each,
+    located,
     upload,
 )
 from hasteward_sql.address import Address, Tls
@@ -450,7 +451,7 @@ class Server:
         reason = one_line(_ECHO.sub("", _UNKNOWN.sub("", answer.stderr)))
         error = RunFailed(
             # not by its name: MariaDB's client may be the one that talks to MySQL
-            f"the database client in {self.where} exited with {answer.exit_status}: {reason}",
+            f"the database client {located(self.where)} exited with {answer.exit_status}: {reason}",
             hint=connection_hint(reason, self.place, given=bool(self.password)),
             code="sql.failed",
         ).of_program("the database client", answer.exit_status, without_passwords(reason))
@@ -602,7 +603,8 @@ class _FoundPrograms(NamedTuple):
         client, _, dumper = programs.decode().partition(" ")
         if "-" in {client, dumper}:
             raise ProgramMissing(
-                f"there is no {'client' if client == '-' else 'dump program'} of MySQL or MariaDB in {place}",
+                f"there is no {'client' if client == '-' else 'dump program'} of MySQL or MariaDB"
+                f" {located(place)}",
                 hint="install mariadb and mariadb-dump, or mysql and mysqldump, there",
                 code="sql.no_client",
             )
@@ -688,7 +690,7 @@ def _with_facts(blank: Server, output: bytes, *, requires_tls: bool) -> Server:
     # MariaDB's client continues without TLS if it need not verify a certificate
     if requires_tls and not variables.pop("Ssl_cipher", ""):
         raise RunFailed(
-            f"the server in {blank.where} does not offer TLS",
+            f"the server {located(blank.where)} does not offer TLS",
             hint="give it a certificate, or connect with --db-tls disable",
             code="sql.failed",
         )

@@ -20,6 +20,7 @@ from hasteward import (
     Step,
     Warned,
     counted,
+    located,
     rounded_size,
     some_of,
 )
@@ -157,7 +158,7 @@ def _plan(cluster: ClusterRef, server: Server, source: DumpSource) -> Plan:
     if source.excluded:
         notes.append(f"pre-restore copies, not dumped: {', '.join(source.excluded)}")
     return Plan(
-        f"dump {cluster} from {server.flavour} {server.version} in {server.where}",
+        f"dump {cluster} from {server.flavour} {server.version} {located(server.where)}",
         tuple(steps),
         (),
         tuple(notes),

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from hasteward import EngineContext, Hint, Refused, RunFailed, Selection, Suggestion
+from hasteward import EngineContext, Hint, Refused, RunFailed, Selection, Suggestion, located
 from hasteward_sql.mysql.collect.catalog import (
     ENGINES_WITHOUT_ROWS,
     MARKER_TABLE,
@@ -120,7 +120,7 @@ def read_source(
         if misplaced:
             hint = f"mysql.{misplaced[0]} is never saved; {misplaced_tables.how_to_move(misplaced[0])}"
         raise Refused(
-            f"the server in {server.where} has no user schema: a backup of it would hide a data loss",
+            f"the server {located(server.where)} has no user schema: a backup of it would hide a data loss",
             hint=hint,
             code="dump.empty",
         )

@@ -6,7 +6,7 @@ import math
 from collections.abc import Iterator, Mapping
 from datetime import timedelta
 
-from hasteward import Check, CheckStatus, Refused, RunFailed, check_programs, counted
+from hasteward import Check, CheckStatus, Refused, RunFailed, check_programs, counted, located
 from hasteward_sql.mysql.collect.binlog_status import grant_sql, status_sql
 from hasteward_sql.mysql.collect.client import Flavour
 from hasteward_sql.mysql.collect.log_settings import (
@@ -59,7 +59,7 @@ def log_checks(logs: BinaryLogs, keep_for: timedelta, settings_in: str = "") -> 
             "gtid_domain_id equals wsrep_gtid_domain_id, so a write to an Aria or MyISAM table takes an id"
             " that Galera issues again, and --before cannot use that id"
         )
-        yield Check("logs", text, CheckStatus.WARNING, f"set {line} in {place}")
+        yield Check("logs", text, CheckStatus.WARNING, f"set {line} {located(place)}")
     if not keep_for:
         return
     # A MySQL without its program has no readable logs at all; see `find_logs`.
@@ -71,7 +71,9 @@ def log_checks(logs: BinaryLogs, keep_for: timedelta, settings_in: str = "") -> 
     yield from _format_checks(logs, place)
     if variables.get("sync_binlog") == "0":
         text = "sync_binlog is 0, so a power cut can truncate the binary log, which then needs a new backup"
-        yield Check("logs", text, remedy=f"set sync_binlog=1 in {place}, if slower commits are acceptable")
+        yield Check(
+            "logs", text, remedy=f"set sync_binlog=1 {located(place)}, if slower commits are acceptable"
+        )
     if logs.flavour is Flavour.MYSQL:
         yield from _position_checks(logs)
 
@@ -85,11 +87,13 @@ def expiry_checks(variables: Mapping[str, str], keep_for: timedelta, place: str)
             needed = variables[REPLICAS_FOR_PURGE]
             cause = f"{REPLICAS_FOR_PURGE} is {needed}, and it has {counted(replicas, 'replica')}"
         text = f"the server never purges its binary logs, which can fill the disk: {cause}"
-        yield Check("logs", text, CheckStatus.WARNING, f"set {', '.join(lines)} in {place}")
+        yield Check("logs", text, CheckStatus.WARNING, f"set {', '.join(lines)} {located(place)}")
     expiry = expiry_of({**variables, AUTO_PURGE: "ON"} if lines else variables)
     if expiry is not None and expiry < keep_for:
         text = f"binary logs expire after {expiry.total_seconds():.0f} seconds, perhaps before they are saved"
-        yield Check("logs", text, CheckStatus.WARNING, f"set {expiry_line(variables, keep_for)} in {place}")
+        yield Check(
+            "logs", text, CheckStatus.WARNING, f"set {expiry_line(variables, keep_for)} {located(place)}"
+        )
 
 
 def _rds_checks(logs: BinaryLogs, keep_for: timedelta) -> Iterator[Check]:
@@ -112,7 +116,7 @@ def _rds_checks(logs: BinaryLogs, keep_for: timedelta) -> Iterator[Check]:
 
 
 def _format_checks(logs: BinaryLogs, place: str) -> Iterator[Check]:
-    remedy = f"set binlog_format=ROW in {place}, which makes the logs larger, and then make a backup"
+    remedy = f"set binlog_format=ROW {located(place)}, which makes the logs larger, and then make a backup"
     try:
         check_format(logs, force=False)
     except Refused as refusal:

@@ -6,7 +6,7 @@ import re
 from dataclasses import replace
 from typing import NamedTuple
 
-from hasteward import EngineContext, ProgramMissing, Refused, capture
+from hasteward import EngineContext, ProgramMissing, Refused, capture, located
 from hasteward_sql.postgresql.collect.client import Login, psql
 from hasteward_sql.postgresql.facts.release import Release
 
@@ -71,14 +71,14 @@ def choose_programs(context: EngineContext, login: Login, major: int = 0) -> Cli
         return min(suitable, key=lambda programs: programs.is_outdated)
     if not installed:
         raise ProgramMissing(
-            f"there is no psql in {login.place}",
+            f"there is no psql {located(login.place)}",
             hint="install psql and pg_dump there",
             code="sql.no_client",
         )
     newest = max(installed, key=lambda programs: programs.pg_dump_major)
     if not major:
         raise Refused(
-            f"psql in {login.place} is of PostgreSQL {newest.psql.text};"
+            f"psql {located(login.place)} is of PostgreSQL {newest.psql.text};"
             f" hasteward supports {OLDEST} and newer",
             hint="pg_dumpall of that version, piped into restic by hand, until the server is upgraded",
             code="sql.too_old",
@@ -86,7 +86,7 @@ def choose_programs(context: EngineContext, login: Login, major: int = 0) -> Cli
     raise ProgramMissing(
         f"the server in {login} is PostgreSQL {major},"
         f" and the newest pg_dump there is of {newest.pg_dump_major}",
-        hint=f"install the client programs of PostgreSQL {major} in {login.place}",
+        hint=f"install the client programs of PostgreSQL {major} {located(login.place)}",
         code="sql.no_client",
     )
 

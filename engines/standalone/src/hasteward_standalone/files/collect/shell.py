@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 
-from hasteward import Captured, EngineContext, Place, RunFailed, capture
+from hasteward import Captured, EngineContext, Place, RunFailed, capture, located
 from hasteward_standalone.files.collect.scripts import as_fed, changing_argv, reading_argv
 
 #: prefix of all names that hasteward creates in a saved directory
@@ -101,7 +101,9 @@ def script_output(context: EngineContext, where: Place, script: str, folder: str
     """
     answer = capture(context, where, reading_argv(script, folder, *words))
     if answer.exit_status != 0:
-        raise RunFailed(f"{folder} in {where} cannot be read: {answer.stderr.strip()}", code="files.unread")
+        raise RunFailed(
+            f"{folder} {located(where)} cannot be read: {answer.stderr.strip()}", code="files.unread"
+        )
     return answer.stdout.decode("utf-8", "surrogateescape")
 
 
@@ -139,7 +141,9 @@ def ask_about_paths(context: EngineContext, where: Place, code: str, paths: Sequ
     answer = feed_paths(context, where, script, paths)
     *answers, _ = answer.stdout.decode("utf-8", "surrogateescape").split("\0")
     if len(answers) != len(paths):
-        raise RunFailed(f"{paths[0]} in {where} cannot be read: {answer.stderr.strip()}", code="files.unread")
+        raise RunFailed(
+            f"{paths[0]} {located(where)} cannot be read: {answer.stderr.strip()}", code="files.unread"
+        )
     return answers
 
 
@@ -189,5 +193,7 @@ def measure(context: EngineContext, where: Place, folder: str, *, sized: bool = 
     if output in {"absent", "file", "swapping", "empty"}:
         return Measurement(size=0, obstacle=output)
     if not output.isdigit():
-        raise RunFailed(f"{folder} in {where} cannot be read: {answer.stderr.strip()}", code="files.unread")
+        raise RunFailed(
+            f"{folder} {located(where)} cannot be read: {answer.stderr.strip()}", code="files.unread"
+        )
     return Measurement(size=int(output) * 1024, obstacle="")

@@ -7,7 +7,7 @@ from collections.abc import Collection
 from decimal import Decimal
 from typing import NamedTuple
 
-from hasteward import EngineContext, Place, RunFailed
+from hasteward import EngineContext, Place, RunFailed, located
 from hasteward_standalone.files.collect.shell import QUEUE, feed_paths
 
 #: No path has two slashes in a row, so they end a record.
@@ -39,7 +39,7 @@ def read_statuses(context: EngineContext, where: Place, paths: Collection[str]) 
     answer = feed_paths(context, where, _STATUSES, paths)
     if answer.exit_status != 0:
         raise RunFailed(
-            f"{min(paths)} in {where} cannot be read: {answer.stderr.strip()}", code="files.unread"
+            f"{min(paths)} {located(where)} cannot be read: {answer.stderr.strip()}", code="files.unread"
         )
     statuses = {}
     for record in _RECORD.findall(answer.stdout.decode("utf-8", "surrogateescape")):

@@ -40,6 +40,7 @@ from hasteward import (
     TreeSink,
     Warned,
     end_orphans,
+    located,
     rounded_size,
     scratch_folder,
     some_of,
@@ -263,7 +264,7 @@ def _inspect_folder(
     size, obstacle = measure(context, where, name, sized=measured)
     if obstacle in {"absent", "file"}:
         raise InvalidInput(
-            f"there is no directory or regular file {name} in {where}",
+            f"there is no directory or regular file {name} {located(where)}",
             hint="mount its volume, or correct the path",
             code="files.absent",
         )
@@ -279,7 +280,7 @@ def _finished_runs(context: EngineContext, where: Place, paths: Sequence[str]) -
     overlap.require_free()
     if undone := interrupted_undo(overlap.at.values()):
         raise Refused(
-            f"the undo of run {undone} in {where} has not finished moving entries",
+            f"the undo of run {undone} {located(where)} has not finished moving entries",
             hint=Hint("to finish it: ", Suggestion("undo", arguments=[undone])),
             code="dump.half_restored",
         )
@@ -289,7 +290,7 @@ def _finished_runs(context: EngineContext, where: Place, paths: Sequence[str]) -
         if traces.half or any(traces.of(run) for run in staging_runs):
             state = "was interrupted" if context.via else "is running, or was interrupted"
             raise Refused(
-                f"a restore of {path} in {where} {state} while it moved entries",
+                f"a restore of {path} {located(where)} {state} while it moved entries",
                 hint="run the same hasteward restore again: it recovers the directory first",
                 code="dump.half_restored",
             )
@@ -386,7 +387,7 @@ def _check_empty(
             text = f"--exclude-path leaves out every file of {name}"
             hint = "give narrower patterns"
         else:
-            text = f"{name} in {where} is empty: its data may be lost, and a backup would hide that"
+            text = f"{name} {located(where)} is empty: its data may be lost, and a backup would hide that"
             hint = "check whether the volume is mounted"
         if name in allowed and not all_empty:
             continue
@@ -408,7 +409,7 @@ def _check_gaps(context: EngineContext, where: Place, folder: _Folder) -> None:
     name = folder.name
     if not folder.is_searched:
         text = f"the files in {name} cannot be listed, so SQLite databases there are saved as plain files"
-        hint = f"install find and stat in {where}"
+        hint = f"install find and stat {located(where)}"
         context.reporter.emit(Gap("files.sqlite", text, subject=name, hint=hint))
     check_servers(context, where, name, folder.outline)
 
@@ -462,7 +463,7 @@ def _plan(
     for folder in folders:
         if folder.parts.closed:
             notes.append(f"{folder.name}/{LOST_AND_FOUND} cannot be read and is not saved")
-    return Plan(f"save files of {cluster} in {where}", tuple(steps), (), tuple(notes))
+    return Plan(f"save files of {cluster} {located(where)}", tuple(steps), (), tuple(notes))
 
 
 @contextlib.contextmanager

@@ -7,7 +7,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from hasteward import EngineContext, InvalidInput, Place, RunFailed
+from hasteward import EngineContext, InvalidInput, Place, RunFailed, located
 from hasteward_standalone.collect.location import is_here
 from hasteward_standalone.files.collect import sqlite
 from hasteward_standalone.files.collect.acl import acl_owners
@@ -62,7 +62,7 @@ def find_single_files(context: EngineContext, where: Place, paths: Sequence[str]
     for path in files:
         if posixpath.dirname(real[path]) == "/":
             raise InvalidInput(
-                f"{real[path]} in {where} is directly in /, where a restore could not put it back",
+                f"{real[path]} {located(where)} is directly in /, where a restore could not put it back",
                 hint="move the file into a directory",
                 code="option.invalid",
             )
@@ -130,7 +130,7 @@ def _survey(context: EngineContext, where: Place, path: str, real: str, *, datab
 def vanished_error(path: str, where: Place) -> RunFailed:
     """Return the error for a named file that a backup would lack."""
     return RunFailed(
-        f"{path} in {where} has gone during the backup",
+        f"{path} {located(where)} has gone during the backup",
         hint="run the same command again",
         code="files.absent",
     )
