@@ -16,13 +16,15 @@ from logged_history import (
     to_remove,
     without,
 )
-from made_snapshots import at, damage, record
+from made_snapshots import acceptance, at, damage, record
 
 from hasteward.domain.backups.retention_policy import Policy
+from hasteward.domain.recovery.timeline import doubt_id, name_of_end
 from hasteward.domain.snapshots.listing import LOG_TYPES, Snapshot, SnapshotType, entries
 from hasteward.domain.snapshots.log_chains import NEW_CHAIN, RETIRED_LOGS, log_chains
 from hasteward.domain.snapshots.tags import NO_DATA
 from hasteward.domain.snapshots.verdict import verdict_subject
+from hasteward_commands.prune.leftovers import leftovers
 from hasteward_commands.prune.log_rules import decide_logs
 from hasteward_commands.prune.rules import decide, snapshots_of
 
@@ -253,3 +255,12 @@ def test_a_piece_that_this_version_cannot_read_is_left_alone() -> None:
     listing = [record(SnapshotType.LOGS, 1, logs="format=2")]
 
     assert pruned(listing, LAST_ONLY, 500) == listing
+
+
+def test_the_acceptance_of_a_break_stays_with_the_backup_or_the_logs_that_it_names(
+    server: LoggedServer,
+) -> None:
+    names = (backup_of(server, 1).tags.run, name_of_end(log_chains(server.listing)[0]), "removed")
+    records = [replace(acceptance(doubt_id(name)), id=name) for name in names]
+
+    assert leftovers([*server.listing, *records]) == {"removed"}

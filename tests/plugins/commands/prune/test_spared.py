@@ -9,6 +9,7 @@ import pytest
 from made_snapshots import acceptance, at, backup, data, gap, pin_record, record, with_manifest
 
 from hasteward.domain.backups.retention_policy import Policy
+from hasteward.domain.snapshots.gaps import LASTING
 from hasteward.domain.snapshots.listing import Snapshot, SnapshotType, entries
 from hasteward.domain.snapshots.order import MAX_CLOCK_SKEW
 from hasteward.domain.snapshots.pins import Pin
@@ -70,6 +71,12 @@ def test_an_acceptance_is_removed_with_the_last_backup_that_has_its_gap(
     backups: list[Snapshot], expected: set[str]
 ) -> None:
     assert leftovers([*backups, acceptance("shop")]) == expected
+
+
+def test_a_lasting_acceptance_stays_and_spares_no_other() -> None:
+    lasting = replace(record(SnapshotType.ACCEPTED, 9, settles="torn", reason=LASTING), id="lasting")
+
+    assert leftovers([*backup(1), lasting, acceptance("shop")]) == {"accepted"}
 
 
 def test_an_empty_backup_does_not_displace_the_backup_with_the_data() -> None:
