@@ -18,6 +18,7 @@ from hasteward.domain.errors import InvalidInput, Refused, RunFailed
 from hasteward.domain.snapshots.listing import entries
 from hasteward.pipelines.snapshots.manifests import read_manifest
 from hasteward.pipelines.snapshots.sections import StoredSections
+from hasteward_standalone.files.collect.contents import contents
 from hasteward_standalone.files.collect.live_data import compare_live
 
 from tests.engines.standalone.support.files_kit import *  # noqa: F403  fixtures
@@ -38,6 +39,12 @@ def mode(path: Path) -> int:
 
 def statuses(site: Path, *names: str) -> list[tuple[int, int]]:
     return [((site / name).stat().st_ino, (site / name).stat().st_ctime_ns) for name in names]
+
+
+def only_backup(streamed: Any) -> StoredSections:
+    context, repository = streamed.context(), streamed.repository
+    (entry,) = entries(repository.snapshots())
+    return StoredSections(context, repository, entry.snapshot, lambda: read_manifest(repository, entry))
 
 
 def comes_back_without_its_neighbours(keeper: Any, site: Path) -> None:
@@ -149,6 +156,17 @@ def test_a_database_behind_a_link_is_copied_through_sqlite(either: Any, site: Pa
     assert (site / "disk/app.db-wal").read_bytes() == stale
 
 
+def test_a_database_is_listed_with_the_size_of_its_copy(streamed: Any, site: Path) -> None:
+    name_paths(streamed, site, "app.db")
+    with contextlib.closing(sqlite3.connect(site / "app.db", autocommit=True)) as application:
+        application.executescript("PRAGMA page_size=4096; PRAGMA journal_mode=wal; CREATE TABLE t(a)")
+        streamed.backup()
+
+    listed = contents(only_backup(streamed), (), recursive=False)
+
+    assert [(item.name, item.size) for item in listed.items] == [(str(site / "app.db"), 8192)]
+
+
 def test_a_link_that_leads_elsewhere_now_is_replaced_and_not_followed(streamed: Any, site: Path) -> None:
     write(site, {"conf": "saved", "etc/shadow": "precious"})
     name_paths(streamed, site, "conf")
@@ -246,9 +264,7 @@ def test_the_live_file_is_compared_with_the_saved_one(streamed: Any, site: Path)
     write(site, {"conf": "saved"})
     name_paths(streamed, site, "conf")
     streamed.backup()
-    context, repository = streamed.context(), streamed.repository
-    (entry,) = entries(repository.snapshots())
-    source = StoredSections(context, repository, entry.snapshot, lambda: read_manifest(repository, entry))
+    context, source = streamed.context(), only_backup(streamed)
 
     def compare() -> LiveData:
         return compare_live(context, streamed.via, source, [])

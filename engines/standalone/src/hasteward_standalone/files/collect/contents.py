@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from tarfile import TarInfo
@@ -54,7 +55,10 @@ def _file_item(saved: DirectoryBackup, path: str) -> Item:
     if saved.tree:
         nodes = list(saved.tree.list_path(real))
     else:
-        nodes = [_node_from_tar_header(path, entry.header) for entry in saved.file_entries(path, "")]
+        nodes = []
+        for entry in saved.file_entries(path, ""):
+            nodes.append(_node_from_tar_header(path, entry.header))
+            deque(entry.content, maxlen=0)  # a database's copy is a section, which must be read to its end
     modified = nodes[-1].modified
     return Item(
         path, "file", (path,), size, "file", modified=modified, restore={"path": (path,)}, offers=_INTO
