@@ -141,11 +141,12 @@ def test_no_prune_is_suggested_for_a_full_temporary_directory() -> None:
     assert ("TMPDIR" in error.hint, "prune" in error.hint) == (True, False)
 
 
-def test_retries_over_a_quota_mean_a_full_repository() -> None:
+@pytest.mark.parametrize("location", ["/my backups", "s3:store.example/backups"], ids=["disk", "remote"])
+def test_retries_over_a_quota_mean_a_full_repository(location: str) -> None:
     outcome = ResticExit(
         0, b"", "Save(<lock/ab>) returned error, retrying after 1s: write: disk quota exceeded"
     )
 
-    error = stalled(outcome, doing="saving x", seconds=1, redact=Redactor([]), location="/my backups")
+    error = stalled(outcome, doing="saving x", seconds=1, redact=Redactor([]), location=location)
 
     assert error.code == "restic.full"

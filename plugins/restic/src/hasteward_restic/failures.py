@@ -313,6 +313,11 @@ def _storage_full_error(message: str, location: str, named: Sequence[str]) -> Ha
     return RunFailed(message, hint=hint, code="restic.full")
 
 
+def is_repository_full(error: HastewardError) -> bool:
+    """Return whether the error is a lack of space in the repository, and not in ``TMPDIR`` or a target."""
+    return error.code == "restic.full" and not _OUTSIDE_REPOSITORY.search(error.message)
+
+
 def index_missing(message: str, location: str, named: Sequence[str]) -> HastewardError | None:
     """Return an error that explains a failure by an unfinished index rebuild; None if there is no rebuild.
 
@@ -365,14 +370,11 @@ def stalled(
         return _credentials_error(doing, redact(outcome.last_retry))
     disk = disk_of(location) if location else None
     reason = redact(outcome.last_retry)
-    if disk and reason:
-        # restic keeps retrying instead of failing if a quota is exceeded, or a new folder does not fit
-        if _FULL.search(reason):
-            return _storage_full_error(f"{doing} failed: {reason}", location, named)
-        if _NO_FOLDER.search(reason) and disk.is_tight():
-            return _storage_full_error(
-                f"{doing} failed: no space left for a folder: {reason}", location, named
-            )
+    # restic keeps retrying instead of failing if a quota is exceeded, or a new folder does not fit
+    if location and _FULL.search(reason):
+        return _storage_full_error(f"{doing} failed: {reason}", location, named)
+    if disk and _NO_FOLDER.search(reason) and disk.is_tight():
+        return _storage_full_error(f"{doing} failed: no space left for a folder: {reason}", location, named)
     details = ""
     if retried_files := _RETRIED.findall(outcome.stderr):
         details += f": {retried_files[-1]}"

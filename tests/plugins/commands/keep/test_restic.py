@@ -32,6 +32,15 @@ def oldest(office: Office) -> str:
     return str(office.data("get", "backups")["backups"][-1]["id"])
 
 
+def before_restic(office: Office, command: str, action: str) -> None:
+    """Run the shell's `action` whenever hasteward starts this command of restic."""
+    wrapper = office.folder / "restic"
+    script = f'case " $* " in *" {command} "*) {action};; esac\nexec {shutil.which("restic")} "$@"'
+    wrapper.write_text(f"#!/bin/sh\n{script}\n")
+    wrapper.chmod(0o700)
+    office.environment["PATH"] = f"{office.folder}:{os.environ['PATH']}"
+
+
 def test_a_hold_and_its_release_reach_the_copy_and_both_prunes(office: Office) -> None:
     write_repository(office.folder / "far", PASSWORD)
     far = ("--backups-path", "far")
@@ -68,13 +77,9 @@ def test_beside_a_prune_it_says_held_only_of_a_backup_that_stays(
     """The prune is paused before it announces its removals, or after it has read the holds the last time."""
     snapshot = oldest(office)
     gate = office.folder / "gate"
-    wrapper = office.folder / "restic"
     os.mkfifo(gate)
     pause = f"[ -s {office.log} ] || {{ echo paused > {office.log}; read -r _ < {gate}; }}"
-    script = f'case " $* " in *" {paused_before} "*) {pause};; esac\nexec {shutil.which("restic")} "$@"'
-    wrapper.write_text(f"#!/bin/sh\n{script}\n")
-    wrapper.chmod(0o700)
-    office.environment["PATH"] = f"{office.folder}:{os.environ['PATH']}"
+    before_restic(office, paused_before, pause)
 
     with office.start(*PRUNE, stdout=subprocess.DEVNULL) as prune:
         until(office.logged, prune)
@@ -82,3 +87,25 @@ def test_beside_a_prune_it_says_held_only_of_a_backup_that_stays(
         gate.write_text("go\n")
 
     assert (done.returncode == 0, oldest(office) == snapshot) == (is_held, is_held)
+
+
+@pytest.mark.parametrize(
+    ("reason", "removes"),
+    [
+        ("write data/29/x: input/output error", False),
+        ("write /tmp/restic-temp-pack-1: no space left on device", False),
+        ("write data/29/x: disk quota exceeded", True),
+    ],
+    ids=["passing error", "full TMPDIR", "full repository"],
+)
+def test_only_a_full_repository_is_pruned_without_an_announcement(
+    office: Office, reason: str, removes: bool
+) -> None:
+    """Anywhere else, a `keep` could record its hold meanwhile and learn nothing of the prune."""
+    snapshot = oldest(office)
+    before_restic(office, "backup", f"echo 'Fatal: unable to save snapshot: {reason}' >&2; exit 1")
+
+    done = office(*PRUNE)
+
+    assert (done.returncode == 0, oldest(office) != snapshot) == (removes, removes)
+    assert removes or reason in done.stderr

@@ -6,8 +6,9 @@ import json
 from collections.abc import Collection, Sequence
 from typing import TYPE_CHECKING
 
-from hasteward.domain.errors import HastewardError, RepositoryLocked
+from hasteward.domain.errors import HastewardError
 from hasteward_commands.removals import removal_records
+from hasteward_restic.failures import is_repository_full
 from hasteward_restic.parts import local_disk
 
 if TYPE_CHECKING:
@@ -27,7 +28,8 @@ def announce_removal(
 ) -> None:
     """Save the records that announce the removal of these backups.
 
-    A prune must work where nothing can be saved any more, so only a wait that runs out is an error.
+    Without them, a `keep` would call a backup held that is then removed. So a prune goes on without them only
+    in a full repository, which it must be able to free, and where no hold can be saved either.
     """
     disk = local_disk(repository)
     records = [] if disk and disk.is_tight() else removal_records(snapshots, backup_ids)
@@ -36,7 +38,7 @@ def announce_removal(
             with repository.save(_PATH, tags, run.clock.now(), stall_seconds=stall_seconds) as stream:
                 stream.write(json.dumps({"run": run.run.id}).encode())
                 stream.commit()
-    except RepositoryLocked:
-        raise
     except HastewardError as error:
+        if not is_repository_full(error):
+            raise
         run.recorder.detail(f"the removal was not announced to checks: {error.message}")
