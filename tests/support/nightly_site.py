@@ -58,6 +58,8 @@ class Server(ToyEngine):
     counts_rows = True
     has_keys = True
     files: dict[str, int] | None = None
+    #: those of `files` that are a path of the backup by themselves
+    single_files: tuple[str, ...] = ()
     #: the size and the path's checksum of the largest file of some folders; other entries are plain files
     largest: dict[str, tuple[int, int]]
     #: the checksum of the first bytes of some of those files
@@ -89,7 +91,8 @@ class Server(ToyEngine):
         # The fake repository derives an id from the content, which must therefore differ between nights.
         filler = bytes([context.clock.now().toordinal() % 256])
         if self.files is not None:
-            proof = _dump_files(SectionWriter(context, sink, Algorithm.BLAKE2B_256), self.files, filler)
+            writer = SectionWriter(context, sink, Algorithm.BLAKE2B_256)
+            proof = _dump_files(writer, self.files, self.single_files, filler)
             proof.catalog["samples"] = {name: self._file_sample(name) for name in self.written}
             return proof if self.measures else replace(proof, file_sizes={})
         selected = {name for name in self.databases if options.selection.holds(name)}
@@ -136,10 +139,12 @@ class Server(ToyEngine):
         return {"rows": rows, "referenced": list(self.referenced), "cyclic": list(self.cyclic)}
 
 
-def _dump_files(writer: SectionWriter, files: dict[str, int], filler: bytes) -> DumpProof:
+def _dump_files(
+    writer: SectionWriter, files: dict[str, int], single_files: Sequence[str], filler: bytes
+) -> DumpProof:
     folders: Counter[str] = Counter()
     for name, size in files.items():
-        folders[name.rpartition("/")[0]] += size
+        folders[name if name in single_files else name.rpartition("/")[0]] += size
     for folder, size in folders.items():
         writer.text("files", folder, filler * size)
     return DumpProof(

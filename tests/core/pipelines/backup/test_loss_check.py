@@ -117,6 +117,25 @@ def test_a_path_that_shrinks_names_what_it_has_lost(site: Site) -> None:
     assert shrunk(site, may_shrink=("/home/ada/",)) == []
 
 
+@pytest.mark.parametrize(
+    ("name", "left", "is_lost"),
+    [("/etc/key", 0, True), ("/etc/key", 1, False), ("/run/pid", 0, False)],
+    ids=["emptied", "shortened", "in a directory"],
+)
+def test_a_small_file_is_lost_if_it_is_a_path_and_emptied(
+    site: Site, name: str, left: int, is_lost: bool
+) -> None:
+    files = site.server.files = {"/srv/code": 90_000, "/etc/key": 400, "/run/pid": 400, "/etc/blank": 0}
+    site.server.single_files = ("/etc/key", "/etc/blank")
+    good = site.nights(2)
+    files[name] = left
+
+    assert shrunk(site) == shrunk(site) == [name] * is_lost
+    files[name] = 400
+    assert shrunk(site) == []
+    assert (good.snapshot in site.prune()) == is_lost
+
+
 def test_a_path_has_no_second_gap_for_data_that_is_known_to_be_missing(site: Site) -> None:
     files = site.server.files = {"/srv/code": 90_000, "/home/ada": 20_000, "/home/bob": 1000}
     site.nights(2)

@@ -93,7 +93,8 @@ class Alerts:
         for container in {part.owner for part in self._suspects} & set(self._after.containers):
             usual = self._usual[container]
             has_halved = usual >= _SMALL_CONTAINER_BYTES and has_shrunk(self.current_size(container), usual)
-            if has_halved or self._has_lost_tables(container, missing[container]):
+            is_emptied = self._comparison.is_emptied(container)
+            if has_halved or is_emptied or self._has_lost_tables(container, missing[container]):
                 alerts.append(Alert(container, usual, missing[container]))
         return alerts
 

@@ -69,7 +69,7 @@ class SizeLoss:
     like size. These two decide the pins.
 
     The part `is_succeeded` if it is a table whose rows have moved or a file that was replaced, so that nobody
-    expects it back. It keeps its backup all the same. A table `is_emptied` if none of its rows is left.
+    expects it back. It keeps its backup all the same. For `is_emptied`, see `Comparison.is_emptied`.
     """
 
     part: BackupPart
@@ -91,7 +91,7 @@ class SizeLoss:
 def without_trivial(losses: Sequence[SizeLoss]) -> list[SizeLoss]:
     """Return the losses, which are largest first, without as many of the smallest as are trivial together.
 
-    A table that has lost all of its rows is never trivial.
+    An emptied table or single file is never trivial.
     """
     remaining = [loss for loss in losses if not loss.is_emptied]
     dropped: Counter[bool] = Counter()
@@ -141,8 +141,15 @@ class Comparison:
         return ExpectedLosses(self.before, self.after, self.known, self.new.time)
 
     def is_emptied(self, part: BackupPart) -> bool:
-        """Return whether the part is a table of which no row is left, although a few may have been added."""
-        if not self.before.size(part) or self.before.kind(part) not in TABLE_KINDS:
+        """Return whether the part is a table of which no row is left, although a few may have been added.
+
+        A file that the user has named as a path counts too, if no byte is left: a key is small, but precious.
+        """
+        if not self.before.size(part):
+            return False
+        if self.before.kind(part) is DataKind.PATH and self.after.by_part.get(part) == 0:
+            return not any(other.member for other in self.before.by_part if other.owner == part)
+        if self.before.kind(part) not in TABLE_KINDS:
             return False
         new = keys_of(part, self.after)
         old = keys_of(part, self.before)
