@@ -265,6 +265,7 @@ def test_an_import_can_be_restored_but_is_no_backup() -> None:
         site.said("import", str(dump), "--database", "old")
         with console_of(site) as console, browsing(console) as page:
             inspect(page, "import")
+            assert [run["command"] for run in console.get("/runs")] == ["import"]
             expect(fact(page, "Backups")).to_have_text("No backup")
             expect(fact(page, "Last backup")).to_have_text("never")
             row = page.locator(".backups tbody tr")

@@ -13,6 +13,7 @@ def commands() -> tuple[CommandSpec, ...]:
             "import",
             "Turn a dump that another tool has made into a backup.",
             f"{__name__}.command:COMMAND",
+            observed=True,
             section="Backup and restore",
         ),
     )

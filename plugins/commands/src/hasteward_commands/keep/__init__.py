@@ -13,6 +13,7 @@ def commands() -> tuple[CommandSpec, ...]:
             "keep",
             "Hold one backup under a label, so that no prune removes it.",
             f"{__name__}.command:COMMAND",
+            observed=True,
             section="Repositories",
         ),
     )
