@@ -45,6 +45,26 @@ def test_no_page_is_on_time_above_a_gap_that_it_has_not_read_yet(machine: Machin
         assert "At risk" in console.page(PAGE)
 
 
+def test_a_hold_is_shown_at_once(machine: Machine) -> None:
+    with started(machine.environment, *tokens(machine.folder)) as console:
+        console.clusters()
+        assert "held as" not in console.page(PAGE)
+
+        machine.hasteward("keep", "-c", "wiki", "--label", "upgrade")
+
+        assert "held as" in console.page(PAGE)
+
+
+def test_a_page_of_an_earlier_console_is_outdated(machine: Machine) -> None:
+    editions = set()
+    for _ in range(2):
+        with started(machine.environment, *tokens(machine.folder)) as console:
+            console.clusters()
+            editions.add(console.call("GET", "/edition").text)
+
+    assert len(editions) == 2
+
+
 @pytest.mark.long
 @pytest.mark.skipif(not shutil.which("chromium"), reason="needs Chromium, which tools/setup installs")
 def test_an_open_page_follows_a_run_of_the_command_line(machine: Machine) -> None:

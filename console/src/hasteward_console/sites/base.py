@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import math
+import secrets
 from abc import ABC, abstractmethod
 from collections.abc import Iterable
 from dataclasses import dataclass, field
@@ -94,6 +95,8 @@ class Site(ABC):
         self._status_problem: Problem | None = None
         #: rises whenever an open page may have become outdated
         self._changes = 0
+        #: a console that is started again counts from 0 too, while its pages are still open
+        self._instance = secrets.token_hex(4)
         self._refresh_seconds = math.inf
         #: the full names of the clusters whose point-in-time recovery is not set up
         self._without_archive: set[str] = set()
@@ -115,7 +118,8 @@ class Site(ABC):
     @property
     def edition(self) -> str:
         """A text that changes whenever an open page may have become outdated."""
-        return f"{self._changes}-stale" if self.out_of_touch else str(self._changes)
+        edition = f"{self._instance}-{self._changes}"
+        return f"{edition}-stale" if self.out_of_touch else edition
 
     async def watch(self, every: float) -> None:
         """Refresh the whole overview each `every` seconds, and in between whenever something has changed."""
