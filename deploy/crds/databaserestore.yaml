@@ -273,6 +273,11 @@ spec:
                   type: array
                   items:
                     type: string
+                undoneRuns:
+                  description: The status.run of each restore that was undone.
+                  type: array
+                  items:
+                    type: string
                 lacks:
                   description: What has not come back, each with its reason and remedy. If an ellipsis shortens
                     the list, the log of the Job has all of it.

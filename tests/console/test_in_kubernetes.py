@@ -127,6 +127,30 @@ def test_the_page_of_a_restore_names_its_wait_and_offers_to_skip_a_bad_object(tm
     assert ["<b>Skip it</b>" in page for page in pages] == [False, True]
 
 
+@pytest.mark.long
+@pytest.mark.servers
+def test_a_restore_that_was_undone_as_the_latest_offers_no_undo(tmp_path: Path) -> None:
+    def succeeded(name: str, status: dict[str, Any], **spec: str) -> None:
+        body = {"apiVersion": f"{GROUP}/v1alpha1", "kind": "DatabaseRestore", "metadata": {"name": name}}
+        spec |= {"cluster": "pg", "engine": "cnpg"}
+        kubectl(lab, "create", "-n", "db", "-f", "-", stdin=json.dumps(body | {"spec": spec}))
+        patch = ("patch", "-n", "db", f"databaserestore/{name}", "--subresource=status", "--type=merge", "-p")
+        kubectl(lab, *patch, json.dumps({"status": {"phase": "Succeeded", **status}}))
+
+    with Lab.up(members=1) as lab:
+        kubectl(lab, "apply", "--server-side", "-k", f"{CHART}/../crds")
+        succeeded("first", {"run": "aaaa"})
+        succeeded("second", {"run": "bbbb"})
+        succeeded("undo", {"undoneRuns": ["bbbb"]}, undo="latest")
+        environment = without_settings(HOME=str(tmp_path), KUBECONFIG=str(lab.kubeconfig))
+        with started(environment, *tokens(tmp_path), "--published") as console:
+            console.clusters()
+            pages = [console.page(f"/runs/restore.db.{name}") for name in ("first", "second")]
+
+    assert ["This restore was undone" in page for page in pages] == [False, True]
+    assert "Undo this restore" not in pages[1]
+
+
 @pytest.fixture
 def lab() -> Iterator[Lab]:
     """A new lab for each test, because the tests stop members, change CRDs and count runs."""

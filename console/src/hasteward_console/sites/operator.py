@@ -339,7 +339,8 @@ def _output_lines(record: hw.RunRecord, body: hw.Json) -> list[hw.Json]:
     if "lastCommit" in status:
         data["recovery"] = {key: status.get(key) for key in ("lastCommit", "lastCommitPosition", "expires")}
     if kind == "undo":
-        data["run"] = body["spec"]["undo"]
+        # An earlier operator does not say which runs it has undone.
+        data["run"], *data["tries"] = status.get("undoneRuns") or [body["spec"]["undo"]]
     data["undo"] = record.state == "done" and bool(status.get("run"))
     return [*lines, {"type": "result", "runId": status.get("run", ""), "errors": errors, "data": data}]
 

@@ -491,8 +491,9 @@ def test_a_moment_is_planned_confirmed_named_and_undone(site: Site, spec: Json) 
     assert (done["lastCommit"], done["lastCommitPosition"]) == ("2026-03-01T12:05:00Z", "commit 1")
     assert done["expires"] == done["startTime"].replace("03-01", "03-08")
     assert done["message"].endswith("was restored: box; its last commit was at 2026-03-01T12:05:00Z")
-    site.done(RESTORES, "undo", undo=done["run"])
-    assert (site.confirm("undo")["phase"], site.servers.live) == ("Succeeded", BAD)
+    site.done(RESTORES, "undo", undo="latest")
+    undone = site.confirm("undo")
+    assert (undone["phase"], undone["undoneRuns"], site.servers.live) == ("Succeeded", [done["run"]], BAD)
 
 
 @pytest.mark.parametrize("names_backup", [False, True])

@@ -56,7 +56,8 @@ class UndoData(Result):
         if self.dry_run and self.plan:
             return self.plan.summarize()
         lacks = {"lacks": [lack.with_remedy for lack in self.lacks]} if self.lacks else {}
-        return {"restored": self.undone, "kept": self.kept, **lacks}
+        runs = [run for run in (self.run, *self.tries) if run]
+        return {"restored": self.undone, "kept": self.kept, "undoneRuns": runs, **lacks}
 
 
 @dataclass(frozen=True, slots=True)

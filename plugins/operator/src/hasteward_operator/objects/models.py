@@ -218,6 +218,7 @@ class DatabaseRestoreStatus(Status):
     wait: str | None = Field(None, description="What the running restore is waiting for, in its own words.")
     restored: tuple[str, ...] = Field((), description="The data that was restored.")
     kept: tuple[str, ...] = Field((), description="Where the pre-restore copies are.")
+    undone_runs: tuple[str, ...] = Field((), description="The status.run of each restore that was undone.")
     lacks: tuple[str, ...] = Field(
         (),
         description="What has not come back, each with its reason and remedy. If an ellipsis shortens the"

@@ -47,6 +47,7 @@ _REPORTED_FACTS = (
     "size",
     "restored",
     "kept",
+    "undoneRuns",
     "lacks",
     "skipped",
     "lastCommit",
