@@ -47,3 +47,16 @@ def test_a_server_that_refuses_the_login_is_not_down() -> None:
     assert is_no_server(refused)
     assert not is_no_server(f'{refused} connection to server at "127.0.0.1" failed: no password supplied')
     assert not is_no_server("ERROR 1045 (28000): Access denied for user 'backup'")
+
+
+@pytest.mark.parametrize(
+    ("said", "absent", "forbidden"),
+    [
+        ('socket "/s" failed: {} Is the server running locally', "No such file", "Permission denied"),
+        ("ERROR 2002 (HY000): Can't connect to local server through socket '/s' ({})", "2", "13"),
+    ],
+)
+def test_a_socket_that_the_user_may_not_open_shows_no_stopped_server(
+    said: str, absent: str, forbidden: str
+) -> None:
+    assert (is_no_server(said.format(absent)), is_no_server(said.format(forbidden))) == (True, False)

@@ -23,12 +23,14 @@ _NO_SERVER = re.compile(
     r"ERROR 200[235] |translate host name|[Cc]onnection refused|timeout expired|Is the server running"
     r"|server selection"
 )
+#: this user may not open the socket, whether a server is behind it or not; MariaDB and MySQL print the errno
+_NO_ACCESS = re.compile(r"[Pp]ermission denied|ERROR 200[23] .*\(13\b")
 
 
 def is_no_server(said: str) -> bool:
     """Return whether a client program's error output says that no server has answered it."""
     has_answered = _NO_LOGIN.search(said) or _UNTRUSTED.search(said) or _TLS_DEMANDED.search(said)
-    return bool(_NO_SERVER.search(said)) and not has_answered
+    return bool(_NO_SERVER.search(said)) and not (has_answered or _NO_ACCESS.search(said))
 
 
 def login_hint(place: Place, *, given: bool) -> str:

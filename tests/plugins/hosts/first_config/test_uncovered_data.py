@@ -53,8 +53,8 @@ def test_other_servers_of_the_machine_are_listed(folder: Path, file: str, via: s
 
     answer = json.loads(done.stdout)
     rows = [row for row in answer["data"]["uncovered"] if "main" not in row["name"]]
-    # What is not covered needs no attention. The configured server does, because only its socket exists.
-    reasons = {reason["code"] for reason in answer["data"]["reasons"]} - {"server.down"}
+    # What is not covered needs no attention.
+    reasons = {reason["code"] for reason in answer["data"]["reasons"]}
     assert ({row["name"] for row in rows}, reasons) == (missed, set())
     assert all(is_command(row["next"]) for row in rows)
 

@@ -25,6 +25,7 @@ from hasteward_monitoring.scheduling.evidence import (
     RefusedRepair,
     Scheduled,
     Triaged,
+    Uncovered,
 )
 from hasteward_monitoring.scheduling.promise import Breach, Promise, PromiseRecord, TaskKind
 
@@ -269,3 +270,4 @@ def test_a_stopped_server_is_one_reason() -> None:
     assert codes(down, unread) == codes(down, replace(FAILED, code="backup.gap"))[1:] == ["server.down"]
     assert codes(down, FAILED) == ["dump.failed"]
     assert codes(down, replace(FAILED, command="verify")) == ["server.down", "dump.failed"]
+    assert codes(down, Uncovered("spare", "no backup of it is scheduled", "hasteward get jobs")) == []

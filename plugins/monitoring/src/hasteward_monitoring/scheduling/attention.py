@@ -141,6 +141,7 @@ def attention_reasons(facts: Iterable[Fact], now: datetime) -> list[Reason]:
             or _is_needless_about_replay(reason, facts)
             or _is_outdated_refusal(fact, facts)
             or _repeats_stopped_server(reason, facts)
+            or _may_be_stopped(reason, facts)
         ):
             continue
         key = (reason.about, reason.repository, reason.code, reason.item)
@@ -223,6 +224,11 @@ def _repeats_stopped_server(reason: Reason, facts: Sequence[Fact]) -> bool:
         return reason.code == SERVER_DOWN
     is_down = any(isinstance(fact, Obstacle) and fact.code == SERVER_DOWN for fact in facts)
     return is_down and reason.code == RECOVERY_UNREAD
+
+
+def _may_be_stopped(reason: Reason, facts: Sequence[Fact]) -> bool:
+    """Return whether the reason is a stopped server of which no backup is due, such as a spare one."""
+    return reason.code == SERVER_DOWN and any(isinstance(fact, Uncovered) for fact in facts)
 
 
 def _with_cure(reason: Reason, facts: Sequence[Fact]) -> Reason:
