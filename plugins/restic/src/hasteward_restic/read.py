@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import select
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager
@@ -12,6 +13,13 @@ from hasteward_restic.process import Launcher, ResticProcess, enlarge_pipe
 
 CHUNK_BYTES = 256 * 1024
 _SMALL_LIMIT = 16 * 1024 * 1024
+#: Data that is merely missing does not count, because a prune may just have moved it.
+_CORRUPT = re.compile(r"decrypting blob .* failed|wrong data returned")
+
+
+def is_corruption(error: HastewardError) -> bool:
+    """Return whether a read has failed because the stored bytes do not match their checksum."""
+    return error.code == "restic.failed" and bool(_CORRUPT.search(error.message))
 
 
 class DumpedFile(Iterator[memoryview]):

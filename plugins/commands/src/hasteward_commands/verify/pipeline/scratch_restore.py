@@ -34,6 +34,7 @@ from hasteward_commands.verify.pipeline.damage import find_damage
 from hasteward_commands.verify.pipeline.verdict import VerdictWriter, VerifyResult
 from hasteward_kit.domain.inventory import differences
 from hasteward_kit.scratch.port import DrillOptions, Inventory, Rewording, ScratchServer
+from hasteward_restic.read import is_corruption
 
 #: codes of restore errors that are caused by the snapshot's content, not by the transfer
 _CONTENT_ERRORS = frozenset({"restore.counts", "verify.unloadable", "proof.tree"})
@@ -175,7 +176,14 @@ class RestoreTestRun:
     def _find_damage(self) -> list[str]:
         """Return messages about the damaged sections of a dump. For a tree, the restore names the damage."""
         snapshot = self.entry.snapshot
-        return [] if snapshot.is_tree else find_damage(self.context, self.repository, snapshot, self.manifest)
+        if snapshot.is_tree:
+            return []
+        try:
+            return find_damage(self.context, self.repository, snapshot, self.manifest)
+        except RunFailed as error:
+            if not is_corruption(error):
+                raise
+            return [f"the dump in the repository is damaged: {error.message}"]
 
     def _differs(self, problems: Sequence[str]) -> VerifyResult:
         return VerifyResult(self.entry.snapshot.id, VerdictResult.DIFFERS, tuple(problems))
