@@ -157,3 +157,14 @@ def test_a_scratch_pod_has_the_user_of_its_source(
     }
 
     assert helper_like(pod, "db", DrillOptions(image=image)).user == user
+
+
+@pytest.mark.parametrize("name", ["x" * 100, "my files"], ids=["long", "with a space"])
+def test_a_folder_that_is_unfit_for_a_socket_has_a_link_during_the_block(room: Path, name: str) -> None:
+    (room / name).mkdir()
+
+    with scratch_folder(context(TMPDIR=str(room / name)), "", 0, as_root=True) as location:
+        link = Path(location.socket_folder)
+        assert (str(link.readlink()), name in str(link)) == (location.folder, False)
+
+    assert not link.is_symlink()

@@ -296,7 +296,7 @@ def start(
     `time_zones`, the time zone tables are filled even if the manifest does not call for them.
     """
     place = quarters.place
-    folder = quarters.folder
+    folder = quarters.socket_folder
     catalog = catalog_of(manifest)
     if isinstance(place, HostRef):  # in a pod, HOME is set already
         place = replace(place, prefix=(*place.prefix, "env", f"HOME={folder}"))
@@ -313,7 +313,7 @@ def start(
     arguments = [folder, flavour, program, datadir_options, *settings, *QUIET]
     answer = capture(context, place, ["env", "LC_ALL=C", "sh", "-c", _START, "sh", *arguments])
     if answer.exit_status != 0:
-        raise start_failure(answer.stderr, folder)
+        raise start_failure(answer.stderr, quarters.folder)
     # The server is disposable, so plans that change it need no confirmation.
     approving = replace(context, approve=lambda _: True)
     server = replace(connect(approving, place, user=_USER, password=""), scratch=True)

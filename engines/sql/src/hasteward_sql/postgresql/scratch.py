@@ -339,7 +339,7 @@ def start(
     programs are missing or have another version, and RunFailed if the server does not start.
     """
     place = quarters.place
-    folder = quarters.folder
+    folder = quarters.socket_folder
     major = source_major(manifest)
     isolated = " ".join(f"-c {name}={value}" for name, value in ISOLATED.items())
     lines = _configuration_lines(context, manifest, options, place)

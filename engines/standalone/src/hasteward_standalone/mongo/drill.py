@@ -105,7 +105,7 @@ def start(
 ) -> MongoScratch:
     """Start an empty server. Raise DependencyError if its programs are missing or of another release."""
     place = quarters.place
-    folder = quarters.folder
+    folder = quarters.socket_folder
     answer = capture(context, place, ["sh", "-c", _START, "sh", folder, _release(manifest)])
     stderr = " ".join(answer.stderr.split())
     if answer.exit_status == _NO_PROGRAMS:

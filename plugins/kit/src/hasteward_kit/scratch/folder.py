@@ -10,6 +10,7 @@ from __future__ import annotations
 import contextlib
 import math
 import os
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -33,6 +34,7 @@ from hasteward_kit.scratch.cleanup import (
 )
 from hasteward_kit.scratch.host import (
     KEPT_FILE,
+    LINK_FOLDERS,
     RECOVERY_PREFIX,
     REMOVE_SCRIPT,
     STOP_FUNCTIONS,
@@ -74,10 +76,13 @@ printf '%s\\n' "$d"
 cat >/dev/null
 [ "$needed" = 0 ] || {{ kill -KILL $!; wait; }} 2>/dev/null
 [ -z "$1" ] || [ ! -f "$d/{KEPT_FILE}" ] || exit 0{REMOVE_SCRIPT}"""
-#: the path of a Unix socket has at most 107 bytes
-_SOCKET_FOLDER_BYTES = 80
-#: prints the link that `_GUARD` has made to the folder $1
-_LINK = 'for l in /var/tmp /tmp; do [ ! -h "$l/${1##*/}" ] || exec printf %s "$l/${1##*/}"; done'
+#: A folder for a Unix socket, whose path has at most 107 bytes. Servers split options at spaces and commas.
+_SOCKET_FOLDER = re.compile(r"[\w./-]{,80}", re.ASCII)
+#: prints a short link to the folder $1: the one that `_GUARD` has made, or a new one
+_LINK = f"""for l in {LINK_FOLDERS}; do
+  k=$l/${{1##*/}}
+  if [ -h "$k" ] || {{ [ ! -e "$k" ] && ln -s "$1" "$k"; }}; then exec printf %s "$k"; fi
+done"""
 #: prints where `_GUARD` would create the folder of a recovery
 _RECOVERY_PARENT = 'l=/tmp; [ ! -w /var/tmp ] || l=/var/tmp; cd / && cd "${TMPDIR:-$l}" && pwd'
 
@@ -88,13 +93,18 @@ class ScratchLocation:
 
     The server uses only `folder`, and MUST write its process id to the file ``pid`` there. `host` is the
     shortest command prefix that leads to the server's user, for commands that are shown to people.
-    `short_folder` is a link to `folder` whose path is short enough for a socket, if that is not.
+    `short_folder` is a link to `folder` whose path is short and plain enough for a socket, if that is not.
     """
 
     place: Place
     folder: str
     host: HostRef = field(default_factory=HostRef)
     short_folder: str = ""
+
+    @property
+    def socket_folder(self) -> str:
+        """A path to `folder` below which a Unix socket can be made."""
+        return self.short_folder or self.folder
 
 
 #: The former name of `ScratchLocation`.
@@ -161,8 +171,8 @@ def scratch_folder(
                 refusal = _no_space_error(folder, free, room, beside)
                 refusal.hint = more_space
                 raise refusal
-            is_long = beside is not None and len(os.fsencode(folder)) > _SOCKET_FOLDER_BYTES
-            link = capture(context, place, ["sh", "-c", _LINK, "sh", folder]).stdout if is_long else b""
+            fits = _SOCKET_FOLDER.fullmatch(folder)
+            link = b"" if fits else capture(context, place, ["sh", "-c", _LINK, "sh", folder]).stdout
             yield ScratchLocation(place, folder, host, os.fsdecode(link))
         except BaseException as error:
             if _end_guard(context, guard, folder) and isinstance(error, Exception):

@@ -20,6 +20,8 @@ from hasteward_kit.processes.questions import capture
 RECOVERY_PREFIX = "hasteward-scratch.at-"
 #: a folder with this file stays
 KEPT_FILE = ".kept"
+#: where a link to a scratch folder may be. The last can be written to even below a read-only root.
+LINK_FOLDERS = "/var/tmp /tmp /dev/shm"  # noqa: S108 - a link has the random name of its folder
 # shellcheck disable=SC2046,SC2086  # lists of process ids and their files
 #: Defines ``stop_all``, which stops the server of the folder $d and all else that was started there. A live
 #: server that is process 1 of a container restarts if an orphan dies of a signal, so there helpers first get
@@ -62,7 +64,7 @@ stop_all
 # the mark goes last, so that what a kill leaves is still listed
 rm -rf "$d"/* 2>/dev/null || {{ chmod -R u+rwx "$d"; rm -rf "$d"/*; }} || exit
 rm -rf "$d" || exit
-for l in /var/tmp /tmp; do [ ! -h "$l/${{d##*/}}" ] || rm -f "$l/${{d##*/}}"; done
+for l in {LINK_FOLDERS}; do [ ! -h "$l/${{d##*/}}" ] || rm -f "$l/${{d##*/}}"; done
 """
 #: Prints owner, KiB, mark and path of each kept or abandoned folder; an abandoned folder has no mark. A
 #: folder does not count as abandoned if it is empty (it may be about to be locked), or on a network file

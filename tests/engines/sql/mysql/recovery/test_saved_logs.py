@@ -208,6 +208,40 @@ def test_logs_that_do_not_replay_are_cured_by_a_backup(site: LoggedSite) -> None
     assert [backup["verdict"] for backup in site.backups()] == [None, "verified"]
 
 
+def test_a_recovery_warns_of_a_base_that_has_failed_its_test_until_it_passes(site: LoggedSite) -> None:
+    site.sql("CREATE TABLE a.large SELECT md5(seq) FROM a.seq_1_to_20000")
+    base = site.json("backup")["snapshot"]
+    warning = f"snapshot {base[:8]} has failed its restore test"
+    pack = max((site.tool.repository / "data").glob("*/*"), key=lambda file: file.stat().st_size)
+    whole = pack.read_bytes()
+    insert(site, 2)
+    site.save_logs()
+    recovery = ("restore", "--at", "latest", "--database", "a", "--as", "copy", "--dry-run")
+
+    pack.chmod(0o600)
+    pack.write_bytes(whole[:1000] + bytes([whole[1000] ^ 0xFF]) + whole[1001:])
+    site.said("verify", status=22)
+    pack.write_bytes(whole)
+    assert warning in site.said(*recovery)
+
+    site.said("verify")
+    assert warning not in site.said(*recovery)
+
+
+@pytest.mark.parametrize("mysql", BOTH)
+def test_scratch_servers_start_below_a_tmpdir_that_is_too_long_for_a_socket(mysql: bool) -> None:
+    with logged_site(mysql=mysql) as site:
+        (folder := site.tool.folder / "tmp" / ("x" * 100)).mkdir()
+        folder.chmod(0o1777)
+        site.tool.environment["TMPDIR"] = str(folder)
+        site.said("backup")
+        insert(site, 2)
+        site.save_logs()
+
+        assert "verified" in site.said("verify", "--replay-logs")
+        assert list(folder.iterdir()) == []
+
+
 @needs_mysql
 def test_a_missing_plugin_is_no_verdict_on_the_logs() -> None:
     with logged_site(mysql=True) as site:

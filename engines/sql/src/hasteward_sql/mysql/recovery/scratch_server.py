@@ -184,7 +184,7 @@ class RecoveredMariadb:
         login = [
             server.client,
             "--no-defaults",
-            f"--socket={self.location.folder}/s",
+            f"--socket={self.location.socket_folder}/s",
             f"--user={server.user}",
         ]
         return KeptServer(

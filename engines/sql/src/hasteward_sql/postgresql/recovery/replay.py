@@ -178,7 +178,7 @@ def replay(wal: WalReader, setup: ReplaySetup, last: WalCommit | None, *, end: i
     place = wal.location.place
     folder = wal.location.folder
     arguments = (folder, wal.history.file, wal.history.text, shlex.join(wal.archive.archive_get(folder)))
-    sockets = f"{wal.location.short_folder or folder}/run"
+    sockets = f"{wal.location.socket_folder}/run"
     target = {"recovery_target_lsn": format_lsn(last.position)} if last else {"recovery_target": "immediate"}
     configuration = _replay_configuration(wal, setup, target if end is None else {}, sockets)
     argv = ["env", *NO_CONNECTIONS, "sh", "-c", _START, "sh", *arguments]
