@@ -43,7 +43,9 @@ _EXPANSION = 5
 _COMPRESSION_BYTE_SINCE = 15
 _DATE_FIELDS = 7
 #: $1 is the folder for the archive; a tar comes on standard input
+# shellcheck shell=sh
 _UNPACK = 'mkdir -m 700 "$1" && cd "$1" && exec tar -xf -'
+# shellcheck shell=sh
 _STORE = 'exec cat >"$1"'
 #: $1 is the archive, then come options. The archive of a newer pg_dump needs a newer pg_restore.
 _TO_SQL = """a=$1; shift
