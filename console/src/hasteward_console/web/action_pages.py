@@ -1,5 +1,6 @@
 """The pages of an action, such as a restore: its form, its plan, and the confirmation."""
 
+from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Any
 
@@ -84,9 +85,9 @@ def _add_plan_routes(routes: APIRouter, site: Site, plans: Plans, declarations: 
         if command not in site.acts:
             raise unknown("command", command)
         values = {name: [text] if name in _LIST_FIELDS else text for name, text in fields.items()}
+        with suppress(Denied):  # An invalid field is reported before an unknown cluster.
+            remember_cluster(request, site.cluster(fields.get("cluster", "")))
         try:
-            if "cluster" in fields:
-                remember_cluster(request, site.cluster(fields["cluster"]))
             validated = declarations.requests[command].model_validate(values)
             new_plan = await plans.make(command, validated, request.state.user)
         except (Denied, ValidationError, hw.HastewardError) as error:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import hashlib
-import io
 import os
 import shutil
 import tempfile
@@ -11,7 +10,7 @@ import weakref
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import cache, cached_property, partial
-from typing import Any, BinaryIO, cast
+from typing import BinaryIO
 
 from hasteward.adapters.folders import SpareSpace, spare_space
 from hasteward.domain.errors import RunFailed, Unproven
@@ -19,35 +18,9 @@ from hasteward.domain.snapshots.log_chains import LogChain, StoredPiece
 from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.ports.logs import SavedRange
 from hasteward.ports.repository import Repository
+from hasteward.streams.chunk_file import as_file
 
 _BUFFER_BYTES = 256 * 1024
-
-
-class _ChunkReader(io.RawIOBase):
-    """Makes a file of chunks, each of which is valid only until the next is requested."""
-
-    def __init__(self, chunks: Iterator[memoryview]) -> None:
-        self._chunks = chunks
-        self._rest = memoryview(b"")
-
-    def readable(self) -> bool:
-        return True
-
-    def readinto(self, buffer: Any) -> int:
-        while not self._rest:
-            chunk = next(self._chunks, None)
-            if chunk is None:
-                return 0
-            self._rest = chunk
-        target = memoryview(buffer)
-        count = min(len(target), len(self._rest))
-        target[:count] = self._rest[:count]
-        self._rest = self._rest[count:]
-        return count
-
-
-def _as_file(chunks: Iterator[memoryview]) -> BinaryIO:
-    return cast("BinaryIO", io.BufferedReader(_ChunkReader(chunks), _BUFFER_BYTES))
 
 
 @contextmanager
@@ -55,7 +28,7 @@ def open_piece(repository: Repository, stored: StoredPiece, stall_seconds: float
     """Yield the bytes of a piece. Reading its last byte raises Unproven unless they match its digest."""
     snapshot = stored.snapshot
     with repository.read(snapshot.id, snapshot.path, stall_seconds=stall_seconds) as chunks:
-        yield _as_file(_checked(chunks, stored))
+        yield as_file(_checked(chunks, stored))
 
 
 def _checked(chunks: Iterator[memoryview], stored: StoredPiece) -> Iterator[memoryview]:
@@ -104,14 +77,14 @@ class _PieceReader:
         if key not in self._copies and key not in self._in_memory:
             self._copy(stored)
         if key in self._copies:
-            yield _as_file(self._chunks_at(self._copies[key][part]))
+            yield as_file(self._chunks_at(self._copies[key][part]))
         elif stored.piece.earlier:
             # A piece of several files is small, and must not be fetched again for each of them.
             if key not in self._in_memory:
                 self._in_memory.clear()
                 with self._open_piece(stored) as piece:
                     self._in_memory[key] = piece.read()
-            yield _as_file(iter([memoryview(self._in_memory[key])[part]]))
+            yield as_file(iter([memoryview(self._in_memory[key])[part]]))
         else:
             with self._open_piece(stored) as piece:
                 yield piece

@@ -23,7 +23,7 @@ from hasteward import (
 )
 from hasteward_sql import MIB, DumpKind, kind_of, require_no_name
 from hasteward_standalone.mongo.archiving import Archiver
-from hasteward_standalone.mongo.collect.archive import ArchiveReader, Piece, Prelude, readable_by
+from hasteward_standalone.mongo.collect.archive import ArchiveReader, Documents, Piece, Prelude, readable_by
 from hasteward_standalone.mongo.collect.journal import databases_of
 from hasteward_standalone.mongo.drill import MongoScratch
 
@@ -34,8 +34,10 @@ def read_foreign(file: DumpFile, database: str) -> ForeignDump:
     """Read the archive in `file` to its end, and return how it is imported. `database` is ``--database``."""
     with file.open() as stream:
         kind_of(file, stream, {DumpKind.MONGODB_ARCHIVE}, "MongoDB")
-        (prelude,) = (piece for piece in _pieces(file, stream) if isinstance(piece, Prelude))
-        size = stream.tell()
+        pieces = _pieces(file, stream)
+        prelude = next(pieces)
+        assert isinstance(prelude, Prelude)  # noqa: S101  it is the first; for the type checker
+        size = sum(sum(map(len, piece.documents)) for piece in pieces if isinstance(piece, Documents))
     databases = databases_of(prelude)
     require_no_name(file, database, databases)
     is_whole_server = any(name.database == "admin" for name in prelude.names)

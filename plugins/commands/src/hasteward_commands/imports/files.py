@@ -14,11 +14,11 @@ import sys
 import tarfile
 import tempfile
 import zlib
-from collections.abc import Buffer, Callable, Generator, Iterator
+from collections.abc import Callable, Generator, Iterator
 from compression import zstd
 from datetime import UTC, datetime
 from functools import partial
-from io import BufferedIOBase, BufferedReader, RawIOBase
+from io import BufferedIOBase, BufferedReader
 from itertools import islice
 from pathlib import Path
 from typing import IO
@@ -28,6 +28,7 @@ from hasteward.domain.suggestion import Hint, Suggestion
 from hasteward.ports.context import EngineContext, TreeNode
 from hasteward.ports.repository import Repository
 from hasteward.ports.tree import TreeRepository
+from hasteward.streams.chunk_file import as_file
 from hasteward_kit.scratch.foreign import cut_dump
 
 STDIN = "-"
@@ -70,7 +71,7 @@ class StoredDump:
                 raise cut_dump(self, f"its compression is cut or damaged ({error})") from error
 
         with contextlib.closing(self._read()) as chunks:
-            stream = _as_file(content(_as_file(chunks)))
+            stream = as_file(content(as_file(chunks)))
             yield stream
             while stream.read(_CHUNK_BYTES):
                 pass
@@ -81,40 +82,6 @@ class StoredDump:
                 code="import.changed",
             )
         self.digest = digest.hexdigest()
-
-
-class _ChunkReader(RawIOBase):
-    """A file that reads from an iterator. A read is short only at the end."""
-
-    def __init__(self, chunks: Iterator[bytes]) -> None:
-        self._chunks = chunks
-        self._rest = memoryview(b"")
-        self._position = 0
-
-    def readable(self) -> bool:
-        return True
-
-    def tell(self) -> int:
-        return self._position
-
-    def readinto(self, buffer: Buffer, /) -> int:
-        target = memoryview(buffer)
-        filled = 0
-        while filled < len(target):
-            if not self._rest:
-                if (chunk := next(self._chunks, None)) is None:
-                    break
-                self._rest = memoryview(chunk)
-            piece = self._rest[: len(target) - filled]
-            target[filled : filled + len(piece)] = piece
-            filled += len(piece)
-            self._rest = self._rest[len(piece) :]
-        self._position += filled
-        return filled
-
-
-def _as_file(chunks: Iterator[bytes]) -> BufferedReader:
-    return BufferedReader(_ChunkReader(chunks))
 
 
 @contextlib.contextmanager
