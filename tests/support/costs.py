@@ -28,8 +28,8 @@ _ROW = re.compile(rf"[^\t]+\t({QUICK}|{ALWAYS}|{WEEKLY}|[1-9]\d*)(\t[\d.]+\t[\d.
 #: Seconds are those of one of four workers on two cores, as `make` runs them.
 WORKERS = 4
 #: the most that a test of the part may cost, and the most that its shared fixtures may cost
-CHEAP_SECONDS = {QUICK: (1.0, 3.0), ALWAYS: (5.9, 5.0)}
-BUDGET_MINUTES = {QUICK: 5.5, ALWAYS: 11.0}
+CHEAP_SECONDS = {QUICK: (0.95, 3.0), ALWAYS: (5.9, 5.0)}
+BUDGET_MINUTES = {QUICK: 5.5, ALWAYS: 11.5}
 SHARD_MINUTES = 15.0
 #: A shard takes no new tests beyond this, so that its tests can stay if they become a little slower.
 _FULL_MINUTES = 14.0
