@@ -256,7 +256,7 @@ def test_short_uploads_share_a_shell_that_the_next_run_would_end(site: Site) -> 
 
     assert send("cat /dev/fd/7 /dev/stdin") == "secret\né\n.\n"
     assert stream_mark(site.place, site.context.host).encode() in Path(f"/proc/{group}/cmdline").read_bytes()
-    with pytest.raises(RunFailed, match=r"the load in .* exited with 7: full") as caught:
+    with pytest.raises(RunFailed, match=r"the load [io]n .* exited with 7: full") as caught:
         send("echo full >&2; exit 7")
     failure = caught.value
     assert (failure.program_task, failure.program_status, failure.program_stderr) == ("the load", 7, "full")

@@ -11,7 +11,7 @@ def commands() -> tuple[CommandSpec, ...]:
     return (
         CommandSpec(
             "keep",
-            "Hold one backup under a label, so that no prune removes it.",
+            "Hold one backup under a label, whatever the retention policy says.",
             f"{__name__}.command:COMMAND",
             observed=True,
             section="Repositories",
