@@ -24,7 +24,7 @@ def test_the_same_dump_is_found_again_and_another_one_needs_a_plan(tmp_path: Pat
     first = steward.imported(dump, "shop")
     assert steward.imported(dump, "shop").snapshot.id == first.snapshot.id
 
-    steward.approval = Approval(False)
+    steward.approval = Approval(answer=False)
     context = steward.context()
     with local_dump(str(dump), context.run.started) as file:
         other = import_dump(

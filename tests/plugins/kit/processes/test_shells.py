@@ -161,7 +161,7 @@ def test_a_command_whose_shell_is_killed_fails_and_is_not_run_again(
 ) -> None:
     group = site.group()
 
-    with pytest.raises(RunFailed, match=r"sh in .* failed: command"):
+    with pytest.raises(RunFailed, match=r"sh [io]n .* failed: command"):
         site.ask(f"echo ran >>{tmp_path}/log; echo some; kill -{how} 0; sleep 60")
 
     assert site.group() != group
