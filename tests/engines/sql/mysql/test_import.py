@@ -126,14 +126,20 @@ def test_a_users_table_in_the_servers_schema_is_a_gap(shop: Any, steward: Any, t
         ((), "function small.f"),
         (("--routines", "--ignore-table=small.u"), "table small.u"),
         (("--routines", "--no-data"), "all rows of small"),
+        (("--routines", "--ignore-table-data=small.u"), "the rows of small.u"),
+        (
+            ("--routines", "--skip-comments", "--ignore-table-data=small.u", "--databases"),
+            "the rows of small.u",
+        ),
     ],
 )
 def test_a_dump_of_a_part_replaces_the_schema_only_with_force(
     mariadb: Any, steward: Any, tmp_path: Path, options: Any, absent: str
 ) -> None:
-    mariadb.sql(f"{SMALL}; CREATE TABLE u (n INT)")
+    mariadb.sql(f"{SMALL}; CREATE TABLE u AS SELECT 1 AS n; CREATE TABLE queue (n INT)")
     try:
         snapshot = steward.imported(dumped(mariadb, tmp_path, *options, "small")).snapshot
+        mariadb.sql("INSERT INTO small.queue VALUES (1)")
 
         with pytest.raises(HastewardError) as caught:
             steward.restore(snapshot=snapshot.id)

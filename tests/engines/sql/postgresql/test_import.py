@@ -35,6 +35,11 @@ SELECT lo_from_bytea(4711, 'large');
 RESET SESSION AUTHORIZATION; SET SESSION AUTHORIZATION "Read, er";
 GRANT SELECT ON orders TO second;
 """
+MORE_TABLES = """
+CREATE TABLE other AS SELECT 1 AS n; CREATE TABLE queue (n int);
+CREATE TABLE "Größe" (n int) PARTITION BY LIST (n);
+CREATE TABLE "Größe 1" PARTITION OF "Größe" FOR VALUES IN (1); INSERT INTO "Größe" VALUES (1);
+"""
 LOGINS = "SELECT rolname, rolcanlogin FROM pg_roles WHERE oid > 16383 ORDER BY 1"
 
 
@@ -196,14 +201,19 @@ def test_a_dump_that_does_not_load_is_refused_with_its_first_error(
 
 @pytest.mark.parametrize(
     ("options", "absent"),
-    [(("-Fc", "--exclude-table=other"), "table shop.public.other"), (("--schema-only",), "all rows of shop")],
+    [
+        (("-Fc", "--exclude-table=other"), "table shop.public.other"),
+        (("--schema-only",), "all rows of shop"),
+        (("--exclude-table-data=other",), "the rows of shop.public.other"),
+        (("-Fc", '--exclude-table-data="Größe 1"'), "the rows of shop.public.Größe 1"),
+    ],
 )
 def test_a_dump_of_a_part_replaces_the_database_only_with_force(
     server: Any, keeper: Any, tmp_path: Path, options: Any, absent: str
 ) -> None:
-    server.psql('CREATE TABLE other (); CREATE TABLE "Größe" (n int) PARTITION BY LIST (n)', "shop")
+    server.psql(MORE_TABLES, "shop")
     snapshot = keeper.imported(dumped(server, tmp_path, "pg_dump", *options, "shop"), "shop").snapshot
-    server.psql('CREATE TABLE newer PARTITION OF "Größe" DEFAULT', "shop")
+    server.psql('CREATE TABLE newer PARTITION OF "Größe" DEFAULT; INSERT INTO queue VALUES (1)', "shop")
 
     with pytest.raises(HastewardError) as caught:
         keeper.restore(snapshot=snapshot.id)

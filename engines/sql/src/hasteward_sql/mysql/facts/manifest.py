@@ -53,6 +53,8 @@ class SchemaEntry(SpansEntry):
     incomplete: NotRequired[bool]
     #: whether it is from a foreign dump that had its content, but not its character set
     bare: NotRequired[bool]
+    #: only of a foreign dump: the tables of which it does not show that it has read their rows
+    unread: NotRequired[list[str]]
 
 
 class CrossingEntry(TypedDict):

@@ -135,6 +135,11 @@ class _Import:
         # The dump program has rounded FLOAT values, however exactly they are dumped now.
         catalog = {**proof.catalog, "exact_floats": False, "stand_ins": stand_ins}
         catalog["has_all_schemas"] = self.outline.has_accounts
+        for name, entry in catalog["schemas"].items():
+            as_named = "" if name == self.bare else name
+            entry["unread"] = [
+                table for table in entry["tables"] if (as_named, table) not in self.outline.read
+            ]
         if self.bare:
             catalog["schemas"][self.bare]["bare"] = True
         return replace(proof, member=self.file.name, catalog=catalog)

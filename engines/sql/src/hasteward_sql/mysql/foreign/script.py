@@ -32,6 +32,11 @@ _SCHEMA = re.compile(
 _CONTENT = re.compile(
     rb"CREATE (?:TABLE|SEQUENCE) |INSERT |REPLACE |(?:/\*!\d+ )?CREATE\b.*DEFINER", re.IGNORECASE
 )
+#: each is written for a table whose rows were read, even if it has none; options switch them off
+_READ = re.compile(
+    rb"(?:-- Dumping data for table|LOCK TABLES|/\*!40000 ALTER TABLE) (%s)(?:\n| WRITE;| DISABLE KEYS)"
+    % ANY_NAME
+)
 _ENGINE = re.compile(rb"\) ENGINE=(\w+)")
 _DEFINER = re.compile(rb"(?:/\*!\d+ |CREATE |ALTER )[^'\"]*?DEFINER=(%s)(?:@(%s))?" % (NAME, NAME))
 _ROUTINE = re.compile(rb" (?:AGGREGATE )?(?:FUNCTION|PROCEDURE|PACKAGE) ")
@@ -88,6 +93,8 @@ class SqlOutline:
     engines: set[str] = field(default_factory=set)
     #: by definer, the schemas of its views and programs; "" is the one without a name
     definers: dict[User, set[str]] = field(default_factory=dict)
+    #: the schema and name of each table whose rows the dump program is seen to have read
+    read: set[tuple[str, str]] = field(default_factory=set)
     has_routines: bool = False
     openings: int = 0
     closings: int = 0
@@ -100,6 +107,8 @@ class SqlOutline:
         """Note what the next line shows."""
         self.size += len(line)
         start = line[:_START_BYTES]
+        if table := _READ.match(start):
+            self.read.add((self.selected[-1] if self.selected else "", unquoted(table[1])))
         if _REMARK.match(start) or _WARNING.match(start):
             self._take_comment(start)
             return

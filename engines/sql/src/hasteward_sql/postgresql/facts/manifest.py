@@ -134,6 +134,8 @@ class DatabaseEntry(DatabaseProperties, ContentEntry, TablesEntry, ExcludedRowsE
     unlogged: NotRequired[list[str]]
     #: true, and only there, if it is from a foreign dump that had its content, but not its properties
     bare: NotRequired[bool]
+    #: only of a foreign dump: the tables that it defines without having read their rows
+    unread: NotRequired[list[str]]
     #: Never stored. With ``--owner``, a restore changes the entry, and keeps the stored entry here.
     dumped: NotRequired[DatabaseEntry]
     #: Never stored. With ``--owner``, the statements of policies that the load replaces, and their new text.

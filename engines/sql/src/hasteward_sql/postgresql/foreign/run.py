@@ -38,6 +38,7 @@ from hasteward_sql.postgresql.collect.server import Server
 from hasteward_sql.postgresql.dump.databases import Source
 from hasteward_sql.postgresql.dump.run import write
 from hasteward_sql.postgresql.dump.selection import choose_databases
+from hasteward_sql.postgresql.facts.encoding import codec_of
 from hasteward_sql.postgresql.facts.errors import what_to_provide
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.facts.statements import Chunks, parts
@@ -134,6 +135,9 @@ class _Import:
         choice = replace(choose_databases(server_globals).only(self.databases), excluded=())
         source = Source(server.login, server.release, in_recovery=False)
         writer, catalog = write(context, source, sink, server_globals, choice)
+        for name, entry in catalog["databases"].items():
+            unread = script.unread["" if name == self.bare else name]
+            entry["unread"] = sorted(table.decode(codec_of(entry["encoding"]), "replace") for table in unread)
         if self.bare:
             catalog["databases"][self.bare]["bare"] = True
         return DumpProof(self.file.name, server.release.text, writer.sections, dict(catalog))

@@ -6,6 +6,7 @@ Each line keeps its number, so that an error of psql names the line of the user'
 from __future__ import annotations
 
 import re
+from collections import defaultdict
 from collections.abc import Iterator
 
 from hasteward import DumpFile, not_loaded
@@ -21,6 +22,7 @@ from hasteward_sql.postgresql.foreign.outline import (
 )
 
 _HEADING = re.compile(rb"-- (?:Data for )?Name: ")
+_TABLE_HEADING = re.compile(rb"-- (Data for )?Name: (.*); Type: TABLE(?: DATA)?; Schema: (.*); Owner: ")
 #: what --clean puts before the first object; an empty server has nothing to drop
 _CLEANING = re.compile(
     rb"DROP |ALTER (?:FOREIGN )?TABLE |CREATE OR REPLACE VIEW |SELECT pg_catalog\.lo_unlink"
@@ -65,10 +67,14 @@ class LoadScript:
         self._key = key.encode()
         self._roles = {superuser}
         self._is_cleaning = False
+        self._database = ""
         #: the roles that were created without a login, because the dump uses them without defining them
         self.missing_roles: list[str] = []
         #: by tablespace, its directory on the dumped server; "" if the dump only uses it
         self.tablespaces: dict[str, str] = {}
+        #: By database, the tables whose rows pg_dump has not read: it gives an empty table a heading for its
+        #: data too. "" is the database without a name.
+        self.unread: dict[str, set[bytes]] = defaultdict(set)
 
     def of(self, chunks: Chunks) -> Iterator[bytes]:
         """Yield the script for the SQL in `chunks`."""
@@ -84,6 +90,7 @@ class LoadScript:
         """Return a comment or a command of psql. Other commands could hide errors, or leave the server."""
         if OPENING.fullmatch(line) or _HEADING.match(line):
             self._is_cleaning = not _HEADING.match(line)
+        self._note_unread(line)
         if not line.startswith(b"\\") or line.startswith(b"\\."):
             return line
         if line.startswith((b"\\restrict ", b"\\unrestrict ")):
@@ -96,6 +103,14 @@ class LoadScript:
             f"it has psql's command {command} in a form that no dump needs",
             "remove that line from a copy of the dump",
         )
+
+    def _note_unread(self, line: bytes) -> None:
+        if heading := _TABLE_HEADING.match(line):
+            is_data, name, schema = heading.groups()
+            unread = self.unread[self._database]
+            (unread.discard if is_data else unread.add)(b"%s.%s" % (schema, name))
+        elif database := connected_to(line):
+            self._database = database
 
     def _command(self, command: bytes) -> bytes:
         if not self._key:

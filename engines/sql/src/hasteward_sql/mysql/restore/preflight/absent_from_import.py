@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from hasteward import EngineContext, GivenUp, Manifest, RestoreOptions
-from hasteward_sql.mysql.collect.catalog import BARRIER_PREFIX, INCOMPLETE, Schema
+from hasteward_sql.live_data import tables_with_rows
+from hasteward_sql.mysql.collect.catalog import BARRIER_PREFIX, INCOMPLETE
 from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.facts.quoting import qualified
 from hasteward_sql.mysql.restore.load.snapshot import RestoreItem
@@ -33,7 +34,13 @@ def _absent(context: EngineContext, server: Server, manifest: Manifest, item: Re
     if live.loading or INCOMPLETE in live.tables:
         return []
     absent = []
-    if has_no_rows(manifest, item.name) and _has_rows(context, server, live):
+    tables = [name for name in live.content if name not in live.sequences]
+    if not has_no_rows(manifest, item.name):
+        empty = set(item.entry.get("unread", ())) - (tables_with_rows(manifest, item.name) or set())
+        unread = set(local_names(server, empty))
+        filled = _filled(context, server, live.name, [name for name in tables if name in unread])
+        absent += [f"the rows of {live.name}.{name}" for name in filled]
+    elif any(_filled(context, server, live.name, tables)):
         absent.append(f"all rows of {live.name}")
     if may_lack_tables(manifest):
         dumped = {*local_names(server, item.entry["tables"]), *live.standins}
@@ -51,6 +58,8 @@ def _absent(context: EngineContext, server: Server, manifest: Manifest, item: Re
     return absent
 
 
-def _has_rows(context: EngineContext, server: Server, schema: Schema) -> bool:
-    tables = (qualified(schema.name, name) for name in schema.content if name not in schema.sequences)
-    return any(server.lines(context, f"SELECT 1 FROM {table} LIMIT 1") for table in tables)  # noqa: S608  quoted
+def _filled(context: EngineContext, server: Server, schema: str, tables: Sequence[str]) -> Iterator[str]:
+    """Yield those of `tables` that have a row."""
+    for name in tables:
+        if server.lines(context, f"SELECT 1 FROM {qualified(schema, name)} LIMIT 1"):  # noqa: S608  quoted
+            yield name

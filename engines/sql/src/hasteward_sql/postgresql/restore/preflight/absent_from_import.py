@@ -31,7 +31,11 @@ def absent_from_import(
         return []
     tables = printable(query(context, login, _TABLES, database=live.name))
     absent = []
-    if has_no_rows(source.manifest, item.dumped_as) and any(has_data for _, _, has_data in tables):
+    filled = {name for name, _, has_data in tables if has_data}
+    if not has_no_rows(source.manifest, item.dumped_as):
+        unread = item.entry.get("unread", ())
+        absent += [f"the rows of {live.name}.{name}" for name in unread if name in filled]
+    elif filled:
         absent.append(f"all rows of {live.name}")
     if tables and may_lack_tables(source.manifest):
         dumped = table_names(read_section(source, item.section.key), item.entry["encoding"])
