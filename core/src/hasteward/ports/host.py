@@ -50,7 +50,7 @@ class HostRef:
 Place = PodRef | HostRef
 
 
-def located(place: Place | str) -> str:
+def located(place: object) -> str:
     """Return a place with its preposition, for a message: "on this host", or "in" a container or a pod."""
     return f"{'on' if str(place).startswith('this host') else 'in'} {place}"
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import shlex
 
-from hasteward import HostRef, Place
+from hasteward import HostRef, Place, located
 
 #: in the words of libpq, of the MariaDB and MySQL clients, and of MongoDB's tools
 _NO_LOGIN = re.compile(
@@ -60,7 +60,9 @@ def connection_hint(said: str, place: Place, *, given: bool) -> str:
     Return "" if the error is not about the connection. `given` is whether a password was sent.
     """
     if _NO_CERTIFICATE.search(said):
-        return f"check --db-cert and --db-key (files in {place}; the key has mode 600 and no passphrase)"
+        return (
+            f"check --db-cert and --db-key (files {located(place)}; the key has mode 600 and no passphrase)"
+        )
     if account := _OTHER_ACCOUNT.search(said):
         return _account_hint(account[1], place)
     if _NO_LOGIN.search(said):
@@ -71,8 +73,8 @@ def connection_hint(said: str, place: Place, *, given: bool) -> str:
         return f"give --db-tls require; if the server refuses that too, let it accept this login from {place}"
     if _UNTRUSTED.search(said):
         return (
-            f"give the server's CA with --db-ca (a file in {place}); the certificate must name --db-host;"
-            " or, in place of --db-ca, encrypt without checking the server: --db-tls require"
+            f"give the server's CA with --db-ca (a file {located(place)}); the certificate must name"
+            " --db-host; or, in place of --db-ca, encrypt without checking the server: --db-tls require"
         )
     if _NO_SERVER.search(said):
         return f"check --db-host and --db-port, and that the server accepts connections from {place}"

@@ -34,7 +34,7 @@ def test_it_reads_its_secret_answers_and_has_ended_afterwards(tmp_path: Path) ->
 def test_a_program_that_has_ended_says_why_every_time(tmp_path: Path) -> None:
     with started(tmp_path, "echo server closed the connection >&2") as program:
         for _ in range(2):
-            with pytest.raises(RunFailed, match="the lock in this host has ended: server closed"):
+            with pytest.raises(RunFailed, match="the lock on this host has ended: server closed"):
                 program.ask("a")
 
 

@@ -151,7 +151,7 @@ def test_two_servers_of_one_name_on_a_host_have_a_mark_each(world: World) -> Non
     world.options = {"notes_port": "2"}
     world.restore(engine(variables=variables))
 
-    assert world.approval.plans[-1].replaced == ("all data of shop in this host with NOTES_PORT=2",)
+    assert world.approval.plans[-1].replaced == ("all data of shop on this host with NOTES_PORT=2",)
     world.options = {"notes_port": "1"}
     assert world.backup(engine(variables=variables)).incomplete == ("shop",)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from hasteward import Check, CheckStatus, EngineContext, Place, check_programs
+from hasteward import Check, CheckStatus, EngineContext, Place, check_programs, located
 from hasteward_standalone.facts.settings import StandaloneSettings
 from hasteward_standalone.files.collect.shell import filter_paths, measure
 from hasteward_standalone.files.collect.tar import find_tar
@@ -31,11 +31,15 @@ def directory_checks(context: EngineContext, where: Place, wanted: StandaloneSet
             yield Check("database", f"directory {folder} can be read from {where}")
         else:
             status = CheckStatus.WARNING if is_tolerable else CheckStatus.PROBLEM
-            yield Check("database", f"directory {folder} in {where} {_OBSTACLE_TEXTS[obstacle]}", status)
+            yield Check(
+                "database", f"directory {folder} {located(where)} {_OBSTACLE_TEXTS[obstacle]}", status
+            )
     if find_tar(context, where).gnu:
         yield Check("programs", f"{where} has GNU tar")
     elif (any_tar := check_programs(context, where, "tar")).verdict is not CheckStatus.OK:
         yield any_tar
     else:
         lost = "does not save ACLs, extended attributes or capabilities"
-        yield Check("programs", f"the tar in {where} {lost}", CheckStatus.WARNING, "install GNU tar there")
+        yield Check(
+            "programs", f"the tar {located(where)} {lost}", CheckStatus.WARNING, "install GNU tar there"
+        )

@@ -22,6 +22,7 @@ from hasteward import (
     Step,
     Warned,
     end_orphans,
+    located,
     some_of,
 )
 from hasteward_sql import MIB, or_without_database
@@ -81,12 +82,12 @@ def dump(
     require_no_foreign_restore(state.foreign_swaps, databases)
     if not databases:
         raise Refused(
-            f"the server in {client} has no user collection: a backup of it would hide a data loss",
+            f"the server {located(client)} has no user collection: a backup of it would hide a data loss",
             hint="check whether it is the right server, and whether its volume is mounted",
             code="dump.empty",
         )
     steps = tuple(Step(f"dump database {name}") for name in databases)
-    title = f"dump {cluster} from MongoDB {listing.version} in {client}"
+    title = f"dump {cluster} from MongoDB {listing.version} {located(client)}"
     has_admin_views = "admin" in denied and _ADMIN_VIEWS in client.denial(context, "admin")
     _warn_of_restrictions(context, client, listing, selection, cause, has_admin_views=has_admin_views)
     archiver = Archiver(context, client, listing, selection)

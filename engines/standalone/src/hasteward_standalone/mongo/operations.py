@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from functools import partial
 from typing import TYPE_CHECKING
 
-from hasteward import Check, check_programs
+from hasteward import Check, check_programs, located
 from hasteward_standalone.operations import DatabaseOperations, KeptDataOperations
 
 if TYPE_CHECKING:
@@ -44,7 +44,7 @@ class Operations(DatabaseOperations):
         where = self.place()
         client = self._client(where)
         listing = client.listing(self.context)
-        yield Check("database", f"MongoDB {listing.version} answers in {client}")
+        yield Check("database", f"MongoDB {listing.version} answers {located(client)}")
         yield check_programs(self.context, where, "mongodump", "mongorestore")
         if limitation := check_restore(self.context, client, listing):
             yield limitation

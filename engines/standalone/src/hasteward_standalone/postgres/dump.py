@@ -14,6 +14,7 @@ from hasteward import (
     RunFailed,
     Step,
     Warned,
+    located,
     rounded_size,
 )
 from hasteward_sql.postgresql import (
@@ -80,7 +81,7 @@ def refuse_standby(context: EngineContext, server: Server) -> None:
     """Raise Refused for a standby: its backup would become the latest, with empty unlogged tables."""
     if server.in_recovery:
         raise Refused(
-            f"the server in {server.login} is {describe_standby(read_role(context, server))}, and"
+            f"the server {located(server.login)} is {describe_standby(read_role(context, server))}, and"
             " primary_only is set",
             hint="run the backup on the primary's machine; --no-primary-only backs up this standby",
             code="dump.standby",
@@ -106,7 +107,7 @@ def _refuse_empty(context: EngineContext, server: Server, databases: Choice) -> 
     if any(read_counts(context, server.login, name)["tables"] for name in databases.names):
         return
     raise Refused(
-        f"the server in {server.login} has no user database and no tables that can be read: its data"
+        f"the server {located(server.login)} has no user database and no tables that can be read: its data"
         " may be lost, and a backup would hide that",
         hint="check whether it is the right server, and whether its volume is mounted",
         code="dump.empty",
@@ -127,5 +128,5 @@ def _plan(cluster: ClusterRef, server: Server, databases: Choice) -> Plan:
         notes.append(f"not dumped without a superuser: {'; '.join(databases.unseen)}")
     if server.in_recovery:
         notes.append("the server is a standby: sequences may be ahead, and unlogged tables are empty")
-    title = f"dump {cluster} from PostgreSQL {server.release.text} in {server.login}"
+    title = f"dump {cluster} from PostgreSQL {server.release.text} {located(server.login)}"
     return Plan(title, tuple(steps), (), tuple(notes))

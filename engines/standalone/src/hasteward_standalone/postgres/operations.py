@@ -20,6 +20,7 @@ from hasteward import (
     RunFailed,
     Suggestion,
     check_programs,
+    located,
 )
 from hasteward_standalone.operations import DatabaseOperations, KeptDataOperations
 
@@ -72,7 +73,9 @@ class Operations(DatabaseOperations):
         yield check_programs(self.context, login.place, posixpath.join(login.programs, "pg_dump"))
         if not supports_restrict(server.client.number):
             text = f"psql {server.client.text} has no \\restrict, so a restore here needs --as-superuser"
-            yield Check("restore", text, CheckStatus.WARNING, f"install a current psql in {login.place}")
+            yield Check(
+                "restore", text, CheckStatus.WARNING, f"install a current psql {located(login.place)}"
+            )
         yield from restore_checks(self.context, login, usual_role_hosts(login))
 
     def identify(self) -> tuple[Identity, Place] | None:

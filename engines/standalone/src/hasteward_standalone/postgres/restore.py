@@ -15,6 +15,7 @@ from hasteward import (
     RestoreOptions,
     RestoreOutcome,
     RestoreSource,
+    located,
     rounded_size,
 )
 from hasteward_sql import unseen_space
@@ -95,7 +96,7 @@ def _texts(cluster: ClusterRef, server: Server) -> Texts:
     psql = login.shell_command(terminal=True)
     origin = f"from {login.place}" if login.address.remote else "through the socket or from 127.0.0.1"
     return Texts(
-        place=f"{cluster}, PostgreSQL {server.release.text} in {login},",
+        place=f"{cluster}, PostgreSQL {server.release.text} {located(login)},",
         where=str(login),
         whole="the server",
         server="the server",

@@ -9,6 +9,7 @@ from hasteward.domain.errors import HastewardError, InvalidInput, Refused, RunFa
 from hasteward.domain.events import Warned
 from hasteward.domain.server_states import DataOperation, Reaction, ServerState, reaction_to
 from hasteward.domain.snapshots.branch import BranchPosition
+from hasteward.ports.host import located
 
 _FINISH_THE_LOAD = "run that restore again; if the database is whole, hasteward discard --mark accepts it"
 
@@ -99,7 +100,7 @@ class ServerLook:
         else:
             return
         raise RunFailed(
-            f"the server in {self.where} changed during the restore: {what}; nothing was swapped",
+            f"the server {located(self.where)} changed during the restore: {what}; nothing was swapped",
             hint="run the same command again once the right server answers",
             code="restore.changed",
         )
@@ -113,7 +114,7 @@ class ServerLook:
             return f"the server is read-only ({self.read_only})"
         if state is ServerState.STANDBY:
             of_source = f" of {self.source}" if self.source else ""
-            return f"the server in {self.where} is a read-only standby{of_source}"
+            return f"the server {located(self.where)} is a read-only standby{of_source}"
         return f"the server replicates from {self.source or 'another server'}"
 
     def _warning(self, state: ServerState, operation: DataOperation, databases: Collection[str]) -> Warned:

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 
 from hasteward.domain.errors import DependencyError, RunFailed
 from hasteward.ports.context import EngineContext
-from hasteward.ports.host import Place
+from hasteward.ports.host import Place, located
 from hasteward.ports.kubernetes import Channel, ExecStream, Output, StreamBroken
 from hasteward_kit.processes.streaming import LOST_HINT, Ending, open_stream, send_feed
 from hasteward_kit.streams.wrapper import coprocess_argv
@@ -91,6 +91,6 @@ def coprocess(
     """
     with open_stream(context, place, coprocess_argv(argv, run=context.run.id, fed=bool(feed))) as stream:
         send_feed(stream, feed)
-        program = Coprocess(stream, f"{what} in {place}", place)
+        program = Coprocess(stream, f"{what} {located(place)}", place)
         yield program
         program.end()

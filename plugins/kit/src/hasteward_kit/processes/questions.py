@@ -10,7 +10,7 @@ from functools import partial
 
 from hasteward.domain.errors import HastewardError, Unproven
 from hasteward.ports.context import EngineContext
-from hasteward.ports.host import Place, is_local
+from hasteward.ports.host import Place, is_local, located
 from hasteward.ports.kubernetes import ExecStream
 from hasteward.ports.shells import ShellReply, ShortCommand
 from hasteward.streams.marks import READ_MARK
@@ -80,7 +80,7 @@ class _OutputCollector:
         if len(self._stdout) + len(data) > self._limit:
             question = self._question
             raise Unproven(
-                f"{question.argv[0]} in {question.place} answered with more than {self._limit} bytes"
+                f"{question.argv[0]} {located(question.place)} answered with more than {self._limit} bytes"
             )
         self._stdout.extend(data)
 

@@ -21,7 +21,7 @@ from typing import NoReturn
 
 from hasteward.domain.errors import HastewardError, Unproven
 from hasteward.ports.context import EngineContext
-from hasteward.ports.host import HostRef, HostWithShells, Place, is_local
+from hasteward.ports.host import HostRef, HostWithShells, Place, is_local, located
 from hasteward.ports.kubernetes import (
     AdjustableStream,
     ApiForbidden,
@@ -138,7 +138,7 @@ class _Shell:
         """Read the answer to the command `what`. Raise Unproven unless it is provably complete."""
         place = self.address.place
         stderr_end = f"{nonce} end\n".encode()
-        too_long = Unproven(f"{what} in {place} answered with more than {limit} bytes")
+        too_long = Unproven(f"{what} {located(place)} answered with more than {limit} bytes")
         while (
             not (algorithm := ending_algorithm(self._stdout, nonce)) or stderr_end not in self._ending.stderr
         ):

@@ -19,6 +19,7 @@ from hasteward.ports.context import (
     RestoreOutcome,
     RestoreSource,
 )
+from hasteward.ports.host import located
 from hasteward_kit.scratch.drill import ServerKind, helper_like, in_a_pod, on_this_machine
 from hasteward_kit.scratch.folder import ScratchLocation
 from hasteward_kit.scratch.port import DrillOptions, ScratchServer
@@ -41,7 +42,7 @@ class _DumpCheck:
         if not end.is_verdict:
             raise RunFailed(
                 f"check_command {end}",
-                hint=f"check that its programs can run in {self.target.place}",
+                hint=f"check that its programs can run {located(self.target.place)}",
                 code="exec.failed",
             )
         if end.status:
@@ -90,7 +91,7 @@ def drill(
     target = SimpleTarget.find(engine, context, cluster)
     # A check removes no older upload, so it cannot count on that space.
     target.require_space(replace(target.look(), uploads=()), manifest.size)
-    is_approved = context.approve(kind.plan(cluster, manifest, f"in {target.place}"))
+    is_approved = context.approve(kind.plan(cluster, manifest, f"{located(target.place)}"))
     return nullcontext(_DumpCheck(engine, target) if is_approved else None)
 
 

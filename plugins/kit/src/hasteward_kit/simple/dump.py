@@ -19,6 +19,7 @@ from hasteward.ports.context import (
     DumpSink,
     EngineContext,
 )
+from hasteward.ports.host import located
 from hasteward.ports.kubernetes import PodRef, StreamStalled
 from hasteward_kit.processes.orphans import end_orphans
 from hasteward_kit.processes.sections import SectionWriter
@@ -135,9 +136,9 @@ class _DumpWriter:
         if not directory:
             problem = f"{place} has no writable directory {self._target.upload_dir}".rstrip()
         elif self._state.free is None:
-            problem = f"the free space of {directory} in {place} is unknown"
+            problem = f"the free space of {directory} {located(place)} is unknown"
         else:
-            problem = f"{directory} in {place} can spare only {size(room)} for a copy"
+            problem = f"{directory} {located(place)} can spare only {size(room)} for a copy"
         return f"{problem}; name another directory with --upload-dir"
 
     def _check(self, room: int) -> bool:

@@ -16,6 +16,7 @@ from hasteward.domain.suggestion import Suggestion
 from hasteward.ports.context import (
     EngineContext,
 )
+from hasteward.ports.host import located
 from hasteward.ports.kubernetes import PodRef
 from hasteward.ports.reading import attempt, short
 from hasteward_kit.processes.programs import check_programs
@@ -55,7 +56,7 @@ def checks(engine: EngineDefinition, context: EngineContext, cluster: ClusterRef
         if state.last_load.is_unfinished:
             yield Check.diagnosed("restore", _half_loaded(cluster, state))
         target.require_space(state, 0)
-        yield Check("restore", f"a dump can be uploaded to {state.upload_parent} in {target.place}")
+        yield Check("restore", f"a dump can be uploaded to {state.upload_parent} {located(target.place)}")
     except HastewardError as error:
         yield Check.failed("database", error)
 

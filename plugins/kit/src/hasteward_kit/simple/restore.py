@@ -23,6 +23,7 @@ from hasteward.ports.context import (
     RestoreOutcome,
     RestoreSource,
 )
+from hasteward.ports.host import located
 from hasteward.ports.interruption import signal_name
 from hasteward.ports.reading import short
 from hasteward_kit.processes.orphans import end_orphans
@@ -106,7 +107,7 @@ def _upload(
     context.reporter.emit(PhaseStarted("restore", f"uploading the dump to {target.place}"))
     check = script_for(engine, context, engine.check_command or "true", with_secrets=False)
     end = target.upload(source, engine.dump_file, check)
-    passed: list[str] = [ChecksumMatch(f"digest verified in {target.place}")]
+    passed: list[str] = [ChecksumMatch(f"digest verified {located(target.place)}")]
     if end.status and not force:
         raise Refused(
             f"nothing was loaded, because check_command {end}",
@@ -163,7 +164,7 @@ def _load(
             engine.dump_file, script_for(engine, context, engine.load_command), planned.algorithm
         )
         if end.status:
-            raise RunFailed(f"load_command in {target.place} {end}", code="load.failed")
+            raise RunFailed(f"load_command {located(target.place)} {end}", code="load.failed")
     except KeyboardInterrupt as interrupt:
         message = f"stopped by {signal_name(interrupt)} during load_command; {state}"
         raise Interrupted(message, hint="run the same command again") from None

@@ -24,7 +24,7 @@ from hasteward.ports.context import (
     EngineContext,
     RestoreSource,
 )
-from hasteward.ports.host import Place
+from hasteward.ports.host import Place, located
 from hasteward.ports.kubernetes import PodRef
 from hasteward.ports.reading import short
 from hasteward.streams.proof import Algorithm
@@ -238,7 +238,7 @@ class SimpleTarget:
         state = self.look()
         if state.is_busy:
             raise Refused(
-                f"a restore of {self.cluster} is running in {self.place}",
+                f"a restore of {self.cluster} is running {located(self.place)}",
                 hint="wait until it has ended",
                 code="lock.held",
             )
@@ -250,7 +250,9 @@ class SimpleTarget:
             problem = f"{self.place} has no writable directory {self.upload_dir}".rstrip()
         elif state.free is not None and state.free < needed and not state.uploads:
             # An older upload is removed first, which may free enough.
-            problem = f"{state.upload_parent} in {self.place} has {size(state.free)} free, not {size(needed)}"
+            problem = (
+                f"{state.upload_parent} {located(self.place)} has {size(state.free)} free, not {size(needed)}"
+            )
         else:
             return
         raise Refused(
@@ -345,7 +347,7 @@ class SimpleTarget:
         answer = capture(self.context, self.place, self._argv(script, *arguments))
         if answer.exit_status:
             raise RunFailed(
-                f"the folder for restores in {self.place} cannot be used: {answer.stderr.strip()}",
+                f"the folder for restores {located(self.place)} cannot be used: {answer.stderr.strip()}",
                 code="exec.failed",
             )
         return answer

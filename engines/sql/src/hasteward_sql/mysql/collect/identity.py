@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
-from hasteward import EngineContext, Identity, Known, attempt, capture
+from hasteward import EngineContext, Identity, Known, attempt, capture, located
 from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, SWAPPED, WAITING, Schema, is_ours, read_schemas
 from hasteward_sql.mysql.collect.client import Flavour, Server
 from hasteward_sql.mysql.collect.history import restored_origins
@@ -31,7 +31,7 @@ def identity_of(
     context: EngineContext, server: Server, look: MysqlLook, identifiers: Mapping[str, str]
 ) -> Identity:
     """Return the identity of a server whose `identifiers` are known, with the branch and boot of `look`."""
-    tables = f"the tables in {server.where}"
+    tables = f"the tables {located(server.where)}"
     schemas = attempt(tables, lambda: read_schemas(context, server))
     if not isinstance(schemas, Known):
         return Identity(identifiers, schemas, look.branch, look.boot)

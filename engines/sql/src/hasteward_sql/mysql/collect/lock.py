@@ -10,7 +10,7 @@ import contextlib
 from collections.abc import Iterator
 from dataclasses import replace
 
-from hasteward import FED_DESCRIPTOR, Coprocess, EngineContext, Refused, RunFailed, Warned, coprocess
+from hasteward import FED_DESCRIPTOR, Coprocess, EngineContext, Refused, RunFailed, Warned, coprocess, located
 from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.collect.history import recorded_runs
 from hasteward_sql.mysql.facts.quoting import quoted
@@ -150,7 +150,7 @@ def _require_no_writer(context: EngineContext, server: Server, holder: str) -> N
 
 def _lock_held_error(server: Server, who: str, session: str) -> Refused:
     return Refused(
-        f"{who} is working on the server in {server.where} (session {session} holds its lock)",
+        f"{who} is working on the server {located(server.where)} (session {session} holds its lock)",
         hint="run the same command again when it has ended",
         code="lock.held",
     )

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Literal, NamedTuple
 
-from hasteward import EngineContext, RunFailed, Warned
+from hasteward import EngineContext, RunFailed, Warned, located
 from hasteward_sql.gaps import LAG_SECONDS, stale
 from hasteward_sql.mysql.collect.client import Flavour, Server
 from hasteward_sql.mysql.collect.look import read_look
@@ -65,7 +65,7 @@ def catch_up(context: EngineContext, server: Server) -> None:
     other error is left to the dump.
     """
     if server.galera and _STILL_BEHIND in server.attempt(context, CATCH_UP).stderr:
-        why = f"the member in {server.where} has not applied all commits of its cluster in time"
+        why = f"the member {located(server.where)} has not applied all commits of its cluster in time"
         gap = replace(stale("lag", why), hint="let it catch up, or back up another member")
         context.reporter.emit(gap)
 

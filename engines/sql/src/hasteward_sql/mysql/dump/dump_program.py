@@ -6,7 +6,7 @@ import re
 import shlex
 from collections.abc import Iterable, Mapping, Sequence
 
-from hasteward import EngineContext, Refused
+from hasteward import EngineContext, Refused, located
 from hasteward_sql.mysql.collect.catalog import MARKER_TABLE, Schema, not_system_schema
 from hasteward_sql.mysql.collect.client import Flavour, Server, as_hex
 from hasteward_sql.mysql.facts.quoting import encoded
@@ -147,8 +147,8 @@ def check_program(context: EngineContext, server: Server) -> None:
     if rows:
         table = ".".join(map(str, rows[0]))
         raise Refused(
-            f"{server.dumper} in {server.place} is MariaDB's, and table {table} of this MySQL has a generated"
-            " column: such a backup could not be restored",
+            f"{server.dumper} {located(server.place)} is MariaDB's, and table {table} of this MySQL has a"
+            " generated column: such a backup could not be restored",
             hint="install MySQL's own mysql and mysqldump there, first on the PATH",
             code="dump.program",
         )

@@ -13,7 +13,16 @@ import threading
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from hasteward import DependencyError, EngineContext, HastewardError, RunFailed, Unproven, Warned, short
+from hasteward import (
+    DependencyError,
+    EngineContext,
+    HastewardError,
+    RunFailed,
+    Unproven,
+    Warned,
+    located,
+    short,
+)
 from hasteward_sql.mysql.collect.client import Flavour, Row, Server, as_hex
 from hasteward_sql.mysql.facts.quoting import batches, qualified, text_literal
 
@@ -117,7 +126,7 @@ def _find_lock(context: EngineContext, server: Server) -> _TableLock | None:
     locked = _locked_table(context, server)
     if locked is None:
         return None
-    table = f"table {'.'.join(locked)} in {server.where}"
+    table = f"table {'.'.join(locked)} {located(server.where)}"
     for query in _LOCK_HOLDER_QUERIES:  # Each needs a plugin or privilege that may be missing.
         with contextlib.suppress(RunFailed):
             ids = query.format(*map(text_literal, locked))

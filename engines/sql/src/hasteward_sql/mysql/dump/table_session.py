@@ -11,7 +11,7 @@ import sys
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
-from hasteward import EngineContext, RunFailed, StreamProof, Unproven, download
+from hasteward import EngineContext, RunFailed, StreamProof, Unproven, download, located
 from hasteward_sql.mysql.collect.client import Server
 from hasteward_sql.mysql.dump.damage import TableFailure
 from hasteward_sql.mysql.dump.dump_program import as_line
@@ -49,7 +49,7 @@ class TableError(RunFailed):
 
     def __init__(self, schema: str, failure: TableFailure, where: str) -> None:
         super().__init__(
-            f"reading table {schema}.{failure.table} in {where} failed:"
+            f"reading table {schema}.{failure.table} {located(where)} failed:"
             f" ERROR {failure.number}: {failure.text}",
             code="dump.failed",
         )

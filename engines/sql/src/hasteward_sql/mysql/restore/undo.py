@@ -30,6 +30,7 @@ from hasteward import (
     Suggestion,
     counted,
     end_orphans,
+    located,
     outdated,
 )
 from hasteward_sql.comparison.replaced_keys import KeyDoubts
@@ -130,7 +131,7 @@ def undo_restore(
     taken_out = not_brought_back(survey, run_to_undo, schemas)
     notes = [*access.notes, *taken_out, *notes]
     plan = replace(_plan(context, server, survey, chosen), earlier=restores.earlier(run_to_undo))
-    location = f" in {server.where}" if server.address else ""
+    location = f" {located(server.where)}" if server.address else ""
     title = f"undo the restore of run {run_to_undo} in {cluster}{location}"
     key_doubts = _key_doubts(context, server, survey, chosen)
     if not context.approve(replace(plan, title=title, notes=(*key_doubts.notes, *plan.notes, *notes))):

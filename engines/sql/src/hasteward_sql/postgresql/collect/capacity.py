@@ -16,6 +16,7 @@ from hasteward import (
     Unread,
     capture,
     capture_each,
+    located,
 )
 from hasteward_sql.postgresql.collect.client import one_line
 from hasteward_sql.postgresql.facts.capacity import Volume, parse_df, parse_memory
@@ -72,6 +73,6 @@ def _parse_volumes(place: Place, answer: Captured | HastewardError) -> tuple[Vol
     if isinstance(answer, HastewardError):
         raise answer
     if answer.exit_status != 0:
-        raise RunFailed(f"df in {place} exited with {answer.exit_status}: {one_line(answer.stderr)}")
+        raise RunFailed(f"df {located(place)} exited with {answer.exit_status}: {one_line(answer.stderr)}")
     file_systems = parse_df(answer.stdout.decode("utf-8", "replace"))
     return file_systems[0], file_systems[-1]

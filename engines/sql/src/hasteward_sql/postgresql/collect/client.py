@@ -31,6 +31,7 @@ from hasteward import (
     Unproven,
     capture,
     capture_each,
+    located,
     upload,
 )
 from hasteward_sql.address import Address, Tls
@@ -357,7 +358,9 @@ def _require_success(login: Login, answer: Captured) -> Captured:
     """Return `answer`, or raise RunFailed if psql exited with an error."""
     if answer.exit_status != 0:
         message = one_line(_PROMPT.sub("", answer.stderr)) or "no message"
-        error = RunFailed(f"psql in {login} exited with {answer.exit_status}: {message}", code="psql.failed")
+        error = RunFailed(
+            f"psql {located(login)} exited with {answer.exit_status}: {message}", code="psql.failed"
+        )
         raise error.of_program("psql", answer.exit_status, message)
     return answer
 
@@ -367,7 +370,7 @@ def decode(document: bytes, login: Login) -> Any:
     try:
         return json.loads(decoded(document))
     except ValueError as error:
-        raise Unproven(f"psql in {login} answered with something that is not JSON: {error}") from error
+        raise Unproven(f"psql {located(login)} answered with something that is not JSON: {error}") from error
 
 
 def query(context: EngineContext, login: Login, sql: str, *, database: str = "", seconds: int = 0) -> Any:
@@ -435,7 +438,7 @@ def _parse_documents(login: Login, answer: Captured, count: int) -> list[Any]:
     """Parse the NUL-separated JSON documents of ``psql -0``. Raises Unproven unless there are `count`."""
     documents = answer.stdout.rstrip(b"\0").split(b"\0")
     if len(documents) != count:
-        raise Unproven(f"psql in {login} answered {len(documents)} of {count} queries")
+        raise Unproven(f"psql {located(login)} answered {len(documents)} of {count} queries")
     return [decode(document, login) for document in documents]
 
 

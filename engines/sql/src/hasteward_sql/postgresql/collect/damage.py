@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
-from hasteward import EngineContext, RunFailed, capture
+from hasteward import EngineContext, RunFailed, capture, located
 from hasteward_sql.postgresql.collect.client import Login, one_line, psql, read_only_session, without_prompt
 from hasteward_sql.postgresql.facts.damage import Damage, damage_in, has_lost_connection
 from hasteward_sql.postgresql.facts.encoding import codec_of
@@ -57,6 +57,6 @@ def find_damage(
         last_table, last_report = reports.popitem() if reports else (None, before)
         if last_table and has_lost_connection(last_report):
             raise ServerGoneError(one_line(last_report), table=last_table)
-        message = f"psql in {login} exited with {answer.exit_status}: {one_line(last_report)}"
+        message = f"psql {located(login)} exited with {answer.exit_status}: {one_line(last_report)}"
         raise without_prompt(RunFailed(message, code="psql.failed"))
     return [Damage(table, reason) for table, report in reports.items() if (reason := damage_in(report))]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from hasteward import EngineContext, Identity, Restores, attempt
+from hasteward import EngineContext, Identity, Restores, attempt, located
 from hasteward_sql.postgresql.collect.client import Login, query_each
 from hasteward_sql.postgresql.collect.look import parse_look, read_facts
 from hasteward_sql.postgresql.facts.marks import OWN_RECORD, RestoreRecord, read_mark
@@ -46,7 +46,7 @@ def read_identity(context: EngineContext, login: Login) -> Identity:
     """
     facts = read_facts(context, login, _DATABASES_FIELD, f"'record', {OWN_RECORD}")
     names = _live_databases(facts["databases"])
-    has_data = attempt(f"the tables in {login}", lambda: _has_user_data(context, login, names))
+    has_data = attempt(f"the tables {located(login)}", lambda: _has_user_data(context, login, names))
     look = parse_look(login, facts)
     return Identity(look.identifiers, has_data, look.branch, look.boot, _origins(context, facts["record"]))
 

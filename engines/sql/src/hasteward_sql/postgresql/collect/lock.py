@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping
 from contextlib import ExitStack, suppress
 from typing import Any
 
-from hasteward import Coprocess, EngineContext, Refused, RunFailed, Warned, coprocess
+from hasteward import Coprocess, EngineContext, Refused, RunFailed, Warned, coprocess, located
 from hasteward_sql.postgresql.collect.client import Login, application_name, one_line, psql, without_prompt
 
 #: the ASCII bytes of "hast" and "ewar" as integers
@@ -47,7 +47,7 @@ def require_free(context: EngineContext, login: Login, holders: Iterable[Mapping
 
 def _lock_held_error(login: Login, holder: str) -> Refused:
     return Refused(
-        f"{holder} holds the lock of the server in {login} for a restore, undo or discard",
+        f"{holder} holds the lock of the server {located(login)} for a restore, undo or discard",
         hint="run the same command again when it has ended",
         code="lock.held",
     )

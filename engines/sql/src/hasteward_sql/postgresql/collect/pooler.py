@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shlex
 
-from hasteward import EngineContext, Refused, RunFailed, capture
+from hasteward import EngineContext, Refused, RunFailed, capture, located
 from hasteward_sql.postgresql.collect.client import Login, one_line, psql
 
 #: on a busy pooler, two clients may get different sessions by chance
@@ -40,7 +40,7 @@ def check_session_pooling(context: EngineContext, login: Login) -> None:
     rows = [line.partition("|") for line in answer.stdout.decode("utf-8", "replace").splitlines()]
     if len(rows) != 2 * _ROUNDS + 1:
         raise RunFailed(
-            f"the connection pooler in {login} does not serve two clients: {one_line(answer.stderr)}",
+            f"the connection pooler {located(login)} does not serve two clients: {one_line(answer.stderr)}",
             code="psql.failed",
         )
     own_pids = {pid for client, _, pid in rows if client == "own"}

@@ -84,7 +84,7 @@ def choose_programs(context: EngineContext, login: Login, major: int = 0) -> Cli
             code="sql.too_old",
         )
     raise ProgramMissing(
-        f"the server in {login} is PostgreSQL {major},"
+        f"the server {located(login)} is PostgreSQL {major},"
         f" and the newest pg_dump there is of {newest.pg_dump_major}",
         hint=f"install the client programs of PostgreSQL {major} {located(login.place)}",
         code="sql.no_client",

@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any
 
-from hasteward import EngineContext, HastewardError, Refused, RunFailed, ServerLook, ServerState
+from hasteward import EngineContext, HastewardError, Refused, RunFailed, ServerLook, ServerState, located
 from hasteward_sql.login import connection_hint
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.collect.look import LOOK_FIELDS, parse_look, read_look
@@ -82,7 +82,7 @@ def connect(context: EngineContext, login: Login, programs: ClientPrograms | Non
     release = Release(str(facts["version"]), int(facts["number"]))
     if release.major < OLDEST:
         raise Refused(
-            f"the server in {login} is older than PostgreSQL {OLDEST}; hasteward does not support it",
+            f"the server {located(login)} is older than PostgreSQL {OLDEST}; hasteward does not support it",
             hint="pg_dumpall, piped into restic by hand, until the server is upgraded",
             code="sql.too_old",
         )

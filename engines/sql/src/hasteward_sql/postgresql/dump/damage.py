@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from hasteward import ConnectionLost, EngineContext, HastewardError, RunFailed
+from hasteward import ConnectionLost, EngineContext, HastewardError, RunFailed, located
 from hasteward_sql.gaps import or_without_rows
 from hasteward_sql.postgresql.collect.client import Login, one_line, without_prompt
 from hasteward_sql.postgresql.collect.damage import ServerGoneError, find_damage
@@ -31,7 +31,7 @@ class DamagedTableError(RunFailed):
         self.database = database
         self.table = shown(damage.table)
         super().__init__(
-            f"table {database}.{self.table} in {login} cannot be read: {damage.reason}",
+            f"table {database}.{self.table} {located(login)} cannot be read: {damage.reason}",
             hint="repair the table, or restore it from a backup",
             code="dump.damaged_table",
         )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-from hasteward import HastewardError, RunFailed
+from hasteward import HastewardError, RunFailed, located
 from hasteward_sql.postgresql.collect.client import Login, one_line, without_prompt
 from hasteward_sql.postgresql.dump.dump_program import CHANGED
 from hasteward_sql.postgresql.facts.damage import is_row_too_large
@@ -67,7 +67,7 @@ def explain_dump_failure(
         return RunFailed(
             error.message,
             hint="the replica had to replay changes to rows that the dump was reading: run it again, or set"
-            f" hot_standby_feedback or max_standby_streaming_delay in {where}",
+            f" hot_standby_feedback or max_standby_streaming_delay {located(where)}",
             code="dump.recovery_conflict",
         )
     copied = _COPIED.search(one_line(error.message))

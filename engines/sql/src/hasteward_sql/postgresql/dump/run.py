@@ -15,6 +15,7 @@ from hasteward import (
     capture,
     capture_each,
     end_orphans,
+    located,
 )
 from hasteward_sql.parallel import choose_session_count, machine_question, read_machine
 from hasteward_sql.postgresql.collect.catalog import ServerGlobals, parameter_grants_sql
@@ -176,7 +177,7 @@ def _pg_dump_options(context: EngineContext, login: Login) -> list[str]:
     answer = capture(context, login.place, [*environment(context, login=login), "pg_dump", "--help"])
     if answer.exit_status != 0:
         raise RunFailed(
-            f"pg_dump --help in {login} exited with {answer.exit_status}: {one_line(answer.stderr)}",
+            f"pg_dump --help {located(login)} exited with {answer.exit_status}: {one_line(answer.stderr)}",
             hint="install pg_dump there",
             code="dump.no_pg_dump",
         )

@@ -19,7 +19,16 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from hasteward import Algorithm, Download, EngineContext, Question, RunFailed, Unproven, start_download
+from hasteward import (
+    Algorithm,
+    Download,
+    EngineContext,
+    Question,
+    RunFailed,
+    Unproven,
+    located,
+    start_download,
+)
 from hasteward_sql.formatting import some
 from hasteward_sql.postgresql.collect.client import Login, without_prompt
 from hasteward_sql.postgresql.dump.dump_program import (
@@ -140,7 +149,9 @@ class _Stream:
         """Return the error that a dump of `name` in its own stream would have raised."""
         what = f"the dump of database {name}"
         said = self._download.said.rpartition(_NEXT)[2].strip()
-        error = RunFailed(f"{what} in {self._login.place} exited with {status}: {said}", code="dump.failed")
+        error = RunFailed(
+            f"{what} {located(self._login.place)} exited with {status}: {said}", code="dump.failed"
+        )
         return without_prompt(error.of_program(what, status, said))
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from datetime import datetime
 
-from hasteward import DumpProof, DumpSink, EngineContext, RunFailed, SectionWriter, Unproven
+from hasteward import DumpProof, DumpSink, EngineContext, RunFailed, SectionWriter, Unproven, located
 from hasteward_sql.postgresql.collect.client import environment, text_query, without_prompt
 from hasteward_sql.postgresql.collect.look import read_facts
 from hasteward_sql.postgresql.collect.server import Server
@@ -50,11 +50,13 @@ def write_base_backup(context: EngineContext, server: Server, sink: DumpSink, ke
             raise _failure(without_prompt(error), server) from error
     positions = _POSITIONS.search(said)
     if not positions:
-        raise Unproven(f"pg_basebackup in {login} has not said where its backup ends", code="proof.base")
+        raise Unproven(
+            f"pg_basebackup {located(login)} has not said where its backup ends", code="proof.base"
+        )
     start, stop = map(parse_lsn, positions.groups())
     facts = read_facts(context, login, _FIELDS)
     if facts["system"] != server.system_id:
-        raise Unproven(f"the server in {login} was replaced during its base backup", code="proof.base")
+        raise Unproven(f"the server {located(login)} was replaced during its base backup", code="proof.base")
     live = WalHistory(facts["wal"]["timeline"], facts["wal"]["history"] or "", facts["segment"])
     history = WalHistory.of_stretches(live.stretches(stop), live.segment_size)
     base = SavedBase(
@@ -80,5 +82,7 @@ def _failure(error: RunFailed, server: Server) -> RunFailed:
         )
         hint = f"add `{line.format(server.login.user)}` to pg_hba.conf and reload; check max_wal_senders"
     return RunFailed(
-        f"pg_basebackup in {server.login} has failed: {reason or error.message}", hint=hint, code="logs.base"
+        f"pg_basebackup {located(server.login)} has failed: {reason or error.message}",
+        hint=hint,
+        code="logs.base",
     )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 
-from hasteward import EngineContext, Refused, Wait
+from hasteward import EngineContext, Refused, Wait, located
 from hasteward_sql.postgresql.collect.client import Login, query, run_script
 from hasteward_sql.postgresql.facts.quoting import literal
 from hasteward_sql.postgresql.recovery.history import WalHistory, in_utc, parse_lsn
@@ -136,7 +136,7 @@ def await_archived(context: EngineContext, login: Login, segment: str, *, failur
         if failed - failed_before >= _ATTEMPTS or waited > context.tuning.stall_seconds:
             why = f"fails on {failed_segment}" if failed > failed_before else f"hangs for {waited:.0f} s now"
             raise Refused(
-                f"the newest WAL is not in the archive: the archiver in {login} {why}",
+                f"the newest WAL is not in the archive: the archiver {located(login)} {why}",
                 hint=f"fix the archiver\n{hint}",
                 code="recovery.archiver",
             )

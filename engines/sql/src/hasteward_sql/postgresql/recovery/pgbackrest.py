@@ -29,6 +29,7 @@ from hasteward import (
     capture,
     download,
     like_scratch,
+    located,
     require_scratch_space,
     rounded_size,
     scratch_folder,
@@ -171,7 +172,7 @@ def _read_archived_server(context: EngineContext, server: Server) -> ArchivedSer
     if not server.superuser:
         raise not_set_up_error(f"{login.user} is not a superuser", "give a superuser with --db-user")
     if server.in_recovery:
-        raise not_set_up_error(f"the server in {login} is a standby", "run the command for its primary")
+        raise not_set_up_error(f"the server {located(login)} is a standby", "run the command for its primary")
     state = read_wal_state(context, login)
     stanza = find_stanza(context, login.place, server, state.archive_command)
     for why in stanza.unread:

@@ -21,6 +21,7 @@ from hasteward import (
     Untried,
     capture,
     download,
+    located,
 )
 from hasteward_sql.postgresql.collect.catalog import CONFIGURATION
 from hasteward_sql.postgresql.collect.client import Login, one_line
@@ -155,7 +156,7 @@ def replay_setup(
     )
     if answer.exit_status:
         raise Untried(
-            f"{folders[0]} in {place} lacks postgres, pg_ctl or pg_waldump of PostgreSQL {major}",
+            f"{folders[0]} {located(place)} lacks postgres, pg_ctl or pg_waldump of PostgreSQL {major}",
             hint=f"--programs {usual}",
             code="scratch.programs",
         )

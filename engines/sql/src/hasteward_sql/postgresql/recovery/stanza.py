@@ -17,6 +17,7 @@ from hasteward import (
     Untried,
     capture,
     like_scratch,
+    located,
     scratch_command,
 )
 from hasteward_sql.postgresql.collect.client import one_line
@@ -149,7 +150,7 @@ def find_stanza(context: EngineContext, host: HostRef, server: Server, archive_c
     Raises Refused unless there is exactly one, and Untried if the repository cannot be read.
     """
     if not archive_command:
-        raise not_set_up_error(f"the server in {server.login} does not archive its WAL")
+        raise not_set_up_error(f"the server {located(server.login)} does not archive its WAL")
     # pgBackRest runs as the owner of the data directory, never as root: the program and its configuration
     # come from archive_command, which the server controls.
     owner = capture(context, host, ["stat", "-L", "-c", "%u", "--", server.directory]).stdout.decode().strip()

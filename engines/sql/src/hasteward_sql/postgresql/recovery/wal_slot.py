@@ -17,6 +17,7 @@ from hasteward import (
     Refused,
     RunFailed,
     coprocess,
+    located,
     reserve_of,
     rounded_size,
 )
@@ -68,7 +69,7 @@ def holding_wal(context: EngineContext, server: Server, key: str) -> Iterator[Ca
             raise without_prompt(error) from error
         if answer == "held":
             raise Refused(
-                f"another run is making a base backup of the server in {login}",
+                f"another run is making a base backup of the server {located(login)}",
                 hint="run the same command again when it has ended",
                 code="lock.held",
             )

@@ -7,7 +7,7 @@ import re
 from collections.abc import Callable
 from dataclasses import replace
 
-from hasteward import EngineContext, InvalidInput, Place, RunFailed, capture
+from hasteward import EngineContext, InvalidInput, Place, RunFailed, capture, located
 from hasteward_sql import Address, Tls
 from hasteward_standalone.collect.location import is_here
 
@@ -34,7 +34,7 @@ def require_certificate(context: EngineContext, where: Place, address: Address) 
         return
     if file := _script_output(context, where, _FIRST_UNREADABLE, *files):
         raise InvalidInput(
-            f"{'--db-cert' if file == address.cert else '--db-key'} {file} cannot be read in {where}",
+            f"{'--db-cert' if file == address.cert else '--db-key'} {file} cannot be read {located(where)}",
             hint="name a file where the client programs run",
             code="option.invalid",
         )

@@ -11,7 +11,7 @@ import re
 from collections.abc import Collection, Mapping
 from pathlib import Path
 
-from hasteward import EngineContext, HostRef, InvalidInput, Place, PodRef, Warned, capture
+from hasteward import EngineContext, HostRef, InvalidInput, Place, PodRef, Warned, capture, located
 from hasteward_standalone.databases import DbType
 from hasteward_standalone.facts.settings import StandaloneSettings, parse_settings
 
@@ -135,7 +135,7 @@ def _check_unused(
         options = _POSTGRESQL | _MYSQL
         flags = [f"--{options[name].replace('_', '-')}" for name in conflicting if name in options]
         raise InvalidInput(
-            f"{', '.join(conflicting)}: set here, but not passed on to the client programs in {where},"
+            f"{', '.join(conflicting)}: set here, but not passed on to the client programs {located(where)},"
             " which may then use another server or user",
             hint=f"unset {' '.join(conflicting)}   # and give {', '.join(flags) or 'options'} if needed",
             code="option.variable",
@@ -176,5 +176,5 @@ def _names_another(wanted: StandaloneSettings, name: str, our_value: str, client
 
 def _warn_of_unused(context: EngineContext, where: str, names: Collection[str]) -> None:
     if names:
-        text = f"set here, but not used in {where}: {', '.join(names)}"
+        text = f"set here, but not used {located(where)}: {', '.join(names)}"
         context.reporter.emit(Warned("variable.unused", f"{text}; give the values as flags"))

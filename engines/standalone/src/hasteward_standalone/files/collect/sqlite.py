@@ -6,7 +6,7 @@ import json
 import sys
 from collections.abc import Iterator, Sequence
 
-from hasteward import EngineContext, Place, RunFailed, capture
+from hasteward import EngineContext, Place, RunFailed, capture, located
 from hasteward_standalone.files.collect.shell import QUEUE, feed_paths, filter_paths
 
 #: the size of every database is a multiple of this
@@ -81,7 +81,9 @@ def remote_databases_among(
         return []
     answer = feed_paths(context, where, _HEADS, [f"{folder}/{path}" for path in paths])
     if answer.exit_status != 0:
-        raise RunFailed(f"{folder} in {where} cannot be read: {answer.stderr.strip()}", code="files.unread")
+        raise RunFailed(
+            f"{folder} {located(where)} cannot be read: {answer.stderr.strip()}", code="files.unread"
+        )
     heads = answer.stdout
     length = len(_HEADER)
     if len(heads) == length * len(paths):

@@ -10,7 +10,7 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from hasteward import Algorithm, EngineContext, Place, Refused, capture
+from hasteward import Algorithm, EngineContext, Place, Refused, capture, located
 from hasteward_standalone.facts.patterns import Patterns, escaped
 from hasteward_standalone.files.collect.scripts import as_fed, reading_argv
 
@@ -183,7 +183,7 @@ def check_readable(tar: Tar, where: Place, *, special: bool) -> None:
     """Raise Refused if this tar would damage a `special` archive of GNU tar (sparse files, long names)."""
     if special and not tar.gnu:
         raise Refused(
-            f"the files were saved by GNU tar, with sparse files or long names that the tar in {where}"
+            f"the files were saved by GNU tar, with sparse files or long names that the tar {located(where)}"
             " cannot extract",
             hint="install GNU tar there (apk add tar), then run this again",
             code="files.other_tar",

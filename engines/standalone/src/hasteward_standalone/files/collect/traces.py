@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from hasteward import EngineContext, Place, Refused
+from hasteward import EngineContext, Place, Refused, located
 from hasteward_standalone.files.collect.shell import (
     LOCK_PREFIX,
     NEW_PREFIX,
@@ -104,7 +104,7 @@ class RelatedTraces:
 def lock_held(where: Place, path: str, name: str) -> Refused:
     """Return the error that says which run holds the lock file `name` in `path`."""
     return Refused(
-        f"run {name.removeprefix(LOCK_PREFIX).rpartition('-')[0]} is working on {path} in {where}",
+        f"run {name.removeprefix(LOCK_PREFIX).rpartition('-')[0]} is working on {path} {located(where)}",
         hint=f"wait until it has ended; if it has lost its connection, delete {path}/{name}",
         code="lock.held",
     )

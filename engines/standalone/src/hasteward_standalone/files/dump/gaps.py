@@ -6,7 +6,7 @@ import shlex
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import TypedDict
 
-from hasteward import EngineContext, Gap, Manifest, Place, Warned, some_of
+from hasteward import EngineContext, Gap, Manifest, Place, Warned, located, some_of
 from hasteward_standalone.facts.patterns import Patterns, escaped
 from hasteward_standalone.files.collect.attributes import files_with_attributes
 from hasteward_standalone.files.collect.outline import Outline, live_servers
@@ -56,7 +56,7 @@ def check_attributes(
 ) -> None:
     """Report a gap if files in `folder`, or `only` one, have attributes that only GNU tar saves."""
     subject = f"{folder}/{only}" if only else folder
-    lacks = f"the tar in {where} does not save ACLs, extended attributes or capabilities"
+    lacks = f"the tar {located(where)} does not save ACLs, extended attributes or capabilities"
     paths = files_with_attributes(context, where, folder, only)
     if paths is None:
         unknown = f"without python3 there it is not known whether {subject} has any"

@@ -16,6 +16,7 @@ from hasteward import (
     RunFailed,
     Suggestion,
     Unproven,
+    located,
     require_listed,
 )
 from hasteward_standalone.files.collect.scripts import changing_argv
@@ -145,7 +146,7 @@ def require_unneeded(context: EngineContext, where: Place, folder: str) -> None:
     """
     if needed := search(context, where, folder).needed:
         raise Refused(
-            f"{folder}/{printable_name(needed[0])} in {where} is a repository, or hasteward needs it",
+            f"{folder}/{printable_name(needed[0])} {located(where)} is a repository, or hasteward needs it",
             hint="move it out of that folder first; a repository may have backups that no other has",
             code="discard.repository",
         )
@@ -155,5 +156,5 @@ def delete(context: EngineContext, where: Place, folder: str) -> None:
     """Delete a folder of ours. It follows no link, and fails if something is mounted in it."""
     context.check_lease()
     argv = changing_argv(_DELETE, folder)
-    failure = f"{folder} in {where} could not be deleted completely"
+    failure = f"{folder} {located(where)} could not be deleted completely"
     run_restore_command(context, where, argv, failure, "remove the cause, then run hasteward discard")

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from hasteward import EngineContext, InvalidInput, Place, Refused, RunFailed, some_of
+from hasteward import EngineContext, InvalidInput, Place, Refused, RunFailed, located, some_of
 from hasteward_standalone.files.collect.acl import ACL_ATTRIBUTES, NUMBERED_ENTRY, TAR_ACLS, renumbered_acl
 from hasteward_standalone.files.collect.backup import DirectoryBackup
 from hasteward_standalone.files.collect.new_host import is_container_storage
@@ -135,7 +135,7 @@ def require_same_meaning(changed: Sequence[ChangedOwner], where: Place) -> None:
     ]
     if differences:
         raise Refused(
-            f"ids in {where} mean other users than in the backup: {some_of(differences)}",
+            f"ids {located(where)} mean other users than in the backup: {some_of(differences)}",
             hint=f"add {_FLAG} to give the files to the same names; or --ownership-by-id to keep the"
             " numbers, if a container mounts these files",
             code="restore.owners",

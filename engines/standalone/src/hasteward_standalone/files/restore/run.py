@@ -33,6 +33,7 @@ from hasteward import (
     Warned,
     capture,
     end_orphans,
+    located,
     outdated,
     rounded_size,
     some_of,
@@ -452,7 +453,7 @@ def _creating(
     for parent in parents:
         create_parent(parent)
     if paths:
-        failure = f"{', '.join(paths)} cannot be created in {where}"
+        failure = f"{', '.join(paths)} cannot be created {located(where)}"
         run_restore_command(context, where, ["mkdir", "-p", "-m", "700", "--", *paths], failure)
     try:
         yield
@@ -518,7 +519,7 @@ def _check_target(stage: Stage, target: DirectoryTarget, *, force: bool) -> str:
         _require_no_repository(stage, path)
     if not state and _must_be_empty(target, force=force):
         raise Refused(
-            f"{path} in {where} is not empty, and the restore would replace all that is in it",
+            f"{path} {located(where)} is not empty, and the restore would replace all that is in it",
             hint="name a new directory with --into, or give --force",
             code="restore.not_empty",
         )
@@ -539,7 +540,7 @@ def _check_files(stage: Stage, target: DirectoryTarget, *, force: bool) -> str:
             raise _other_kind_error(file, where, is_file=False)
         if kinds[file] and elsewhere and not force:
             raise Refused(
-                f"{file} in {where} exists, and the restore would replace it",
+                f"{file} {located(where)} exists, and the restore would replace it",
                 hint="name a new directory with --into, or give --force",
                 code="restore.not_empty",
             )
@@ -550,7 +551,8 @@ def _check_files(stage: Stage, target: DirectoryTarget, *, force: bool) -> str:
     _require_no_repository(stage, path)
     if kinds[path] == "directory" and not any(filter_paths(context, where, '[ -w "$p" ]', "/", [path])):
         raise Refused(
-            f"{path} in {where} is not writable, so {some_of(list(target.files))} cannot be replaced in it",
+            f"{path} {located(where)} is not writable,"
+            f" so {some_of(list(target.files))} cannot be replaced in it",
             hint="run this as root there, or restore to another place with --into",
             code="restore.files",
         )
@@ -563,7 +565,7 @@ def _check_files(stage: Stage, target: DirectoryTarget, *, force: bool) -> str:
 def _other_kind_error(path: str, where: Place, *, is_file: bool) -> Refused:
     change = "a file now, but a directory" if is_file else "a directory now, but a file"
     return Refused(
-        f"{path} in {where} is {change} in the snapshot",
+        f"{path} {located(where)} is {change} in the snapshot",
         hint="move it away, or restore to another place with --into",
         code="restore.files",
     )
@@ -573,7 +575,7 @@ def _require_mounted(where: Place, path: str, kind: str) -> None:
     """Raise InvalidInput if a missing directory or file of this machine belongs on an unmounted volume."""
     if volume := is_here(where) and unmounted_volume(path):
         raise InvalidInput(
-            f"there is no {kind} {path} in {where}: {volume} is in /etc/fstab, but not mounted",
+            f"there is no {kind} {path} {located(where)}: {volume} is in /etc/fstab, but not mounted",
             hint=f"mount it; to restore without that volume, create the {kind}",
             code="files.absent",
         )
@@ -584,13 +586,15 @@ def _missing_directory_error(stage: Stage, target: DirectoryTarget) -> InvalidIn
     saved = saved_permissions(stage.saved, target.saved_paths[0]) or ()
     parents = [stage.ownership.renumbered(path, parent) for parent in saved]
     hint = creation_hint(path, parents, read_permissions(stage.context, stage.where, [path])[path])
-    return InvalidInput(f"there is no directory {path} in {stage.where}", hint=hint, code="files.absent")
+    return InvalidInput(
+        f"there is no directory {path} {located(stage.where)}", hint=hint, code="files.absent"
+    )
 
 
 def _require_no_repository(stage: Stage, path: str) -> None:
     if repository := repository_above(stage.context, stage.where, path):
         raise Refused(
-            f"{path} in {stage.where} is a part of the repository {repository}",
+            f"{path} {located(stage.where)} is a part of the repository {repository}",
             hint="name a new directory with --into",
             code="restore.files",
         )
@@ -607,7 +611,7 @@ def _require_space(
     output = script_output(context, where, _SPACE, path)
     if output.startswith("/"):
         raise InvalidInput(
-            f"{path} cannot be created in {where}: {output} is not a writable directory",
+            f"{path} cannot be created {located(where)}: {output} is not a writable directory",
             hint="name another one with --into",
             code="files.absent",
         )
@@ -640,7 +644,7 @@ def _notes_on_destinations(
         check_readable(tar, where, special=any(target.folder in special for target in targets))
     if saved.tree and saved.sizes and not is_here(where):
         unknown = "" if PARENTS in saved.catalog else ", and pipes and devices are left out"
-        yield f"in {where}, hard links become separate files{unknown}"
+        yield f"{located(where)}, hard links become separate files{unknown}"
 
 
 def _lacking_devices(

@@ -20,6 +20,7 @@ from hasteward import (
     Restores,
     RunFailed,
     coprocess,
+    located,
     outdated,
 )
 from hasteward_standalone.facts.patterns import Patterns
@@ -261,7 +262,7 @@ def store_records(context: EngineContext, where: Place, records: Mapping[str, Re
     argv = changing_argv(_STORE_ALL)
     for path, record in records.items():
         argv += [path, record_line(context, record)]
-    failure = f"the record of restores cannot be written in {where}"
+    failure = f"the record of restores cannot be written {located(where)}"
     run_restore_command(context, where, argv, failure, "check the free space of the volume")
 
 
@@ -281,7 +282,7 @@ def _hold_lock_files(context: EngineContext, where: HostRef, paths: Sequence[str
             if holder.ask("") == "held":
                 return
         raise Refused(
-            f"this run has lost its lock on {', '.join(paths)} in {where}, and stops",
+            f"this run has lost its lock on {', '.join(paths)} {located(where)}, and stops",
             hint="run the same command again",
             code="lock.lost",
         )

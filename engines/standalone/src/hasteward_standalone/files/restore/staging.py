@@ -17,6 +17,7 @@ from hasteward import (
     Place,
     Suggestion,
     capture,
+    located,
     rounded_size,
     upload,
 )
@@ -496,7 +497,7 @@ class Stage:
 
     def _run(self, argv: Sequence[str]) -> None:
         """Run a command on the staged files. Raise RunFailed if it fails."""
-        failure = f"the files could not be prepared in {self.where}"
+        failure = f"the files could not be prepared {located(self.where)}"
         run_restore_command(self.context, self.where, argv, failure, "no live file was changed")
 
 

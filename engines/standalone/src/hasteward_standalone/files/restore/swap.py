@@ -33,6 +33,7 @@ from hasteward import (
     Unproven,
     Warned,
     capture,
+    located,
     upload,
 )
 from hasteward_standalone.files.collect.mounts import DirectoryPart
@@ -353,7 +354,7 @@ def swap_all(
 
     for number, swap in enumerate(swaps):
         answer = run(swap)
-        doing = f"{what.format(swap.part.path)} in {where}"
+        doing = f"{what.format(swap.part.path)} {located(where)}"
         if answer.exit_status not in {_REVERTED, _NOT_WRITABLE}:
             _require_success(answer, doing)
             continue
@@ -408,7 +409,7 @@ def recover(context: EngineContext, where: Place, directories: Mapping[str, Trac
         # A kept folder that is not marked with its run is incomplete, and is removed if it has no files.
         if traces.half or traces.leftovers or not all(folder.run for folder in traces.kept):
             answer = _run_script(context, where, _RECOVER, path)
-            _require_success(answer, f"recovering {path} in {where}")
+            _require_success(answer, f"recovering {path} {located(where)}")
             done += [
                 f"{path}: {line.strip()}" for line in answer.stdout.decode("utf-8", "replace").splitlines()
             ]
@@ -457,7 +458,7 @@ def scope_of(context: EngineContext, where: Place, kept: str) -> SwapScope | Non
         complete, exclude, below = json.loads(head)
         return SwapScope(paths_in(lines), tuple(complete), tuple(exclude), below)
     except (ValueError, TypeError) as error:
-        raise Unproven(f"{kept}/.hasteward-scope in {where} cannot be read") from error
+        raise Unproven(f"{kept}/.hasteward-scope {located(where)} cannot be read") from error
 
 
 def missing_from(context: EngineContext, where: Place, kept: str) -> int:
@@ -483,7 +484,7 @@ def check_permissions(context: EngineContext, where: Place, parts: Sequence[Dire
         foreign, _, immovable = script_output(context, where, _RIGHTS, part.path, part.stay).partition("/")
         if immovable:
             raise Refused(
-                f"{part.path}/{printable_name(immovable)} in {where} belongs to another user and"
+                f"{part.path}/{printable_name(immovable)} {located(where)} belongs to another user and"
                 " cannot be moved",
                 hint="run this as root there, or give it to the user who restores (chown)",
                 code="restore.files",

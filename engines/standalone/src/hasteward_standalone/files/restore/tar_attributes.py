@@ -6,7 +6,7 @@ import re
 import stat
 from dataclasses import dataclass, field
 
-from hasteward import Lack, LackKind, Place, some_of
+from hasteward import Lack, LackKind, Place, located, some_of
 from hasteward_standalone.files.collect.acl import TAR_ACLS
 from hasteward_standalone.files.collect.backup import TarEntry
 from hasteward_standalone.files.collect.shell import printable_name
@@ -40,4 +40,4 @@ class LostAttributes:
             return ()
         name = f"ACLs or extended attributes of {some_of(self.paths)}"
         remedy = "install GNU tar there, and restore again"
-        return (Lack(LackKind.OBJECT, name, f"the tar in {where} cannot extract them", remedy),)
+        return (Lack(LackKind.OBJECT, name, f"the tar {located(where)} cannot extract them", remedy),)

@@ -20,6 +20,7 @@ from hasteward import (
     Suggestion,
     counted,
     end_orphans,
+    located,
     outdated,
     some_of,
 )
@@ -273,7 +274,7 @@ def _require_undoable(site: Site, run: str, chosen: Mapping[str, RestoreFolder])
         since = [kept for kept in of_later_runs if kept]
         if closed := [kept.name for kept in (folder, *since) if kept.closed]:
             raise Refused(
-                f"{path}/{closed[-1]} in {site.where} was kept by a restore of another user,"
+                f"{path}/{closed[-1]} {located(site.where)} was kept by a restore of another user,"
                 " and is not accessible",
                 hint="run this as that user there, or as root",
                 code="undo.closed",
@@ -309,7 +310,7 @@ def _plan(context: EngineContext, cluster: ClusterRef, site: Site, run: str, old
 
 def _remove_leftovers(context: EngineContext, cluster: ClusterRef, planned: Site, run: str) -> PutBack:
     """Remove the files of a restore that was interrupted before it moved anything."""
-    title = f"remove the leftovers of an unfinished restore of {cluster} in {planned.where}"
+    title = f"remove the leftovers of an unfinished restore of {cluster} {located(planned.where)}"
     plan = Plan(title, (), notes=("the live files were not changed",), after=planned.overlap.last)
     if not context.approve(with_recovery(plan, planned.traces)):
         return PutBack(run, planned_only=True)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from hasteward import EngineContext, Place
+from hasteward import EngineContext, Place, located
 from hasteward_standalone.files.collect.mounts import DirectoryParts
 from hasteward_standalone.files.collect.scripts import changing_argv
 from hasteward_standalone.files.collect.shell import WIPE, run_restore_command, wipe_command
@@ -61,6 +61,6 @@ def distribute_to_parts(
 
 def _run(context: EngineContext, where: Place, argv: list[str], path: str) -> str:
     """Run a command that stages the files for `path`, and return its output. Raise RunFailed if it fails."""
-    failure = f"the files for {path} in {where} could not be written beside it"
+    failure = f"the files for {path} {located(where)} could not be written beside it"
     hint = "no live file was changed; check the free space of that volume"
     return run_restore_command(context, where, argv, failure, hint).decode().strip()

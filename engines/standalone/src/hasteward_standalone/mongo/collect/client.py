@@ -31,6 +31,7 @@ from hasteward import (
     capture,
     coprocess,
     download,
+    located,
     upload,
 )
 from hasteward_sql import Address, Tls, connection_hint
@@ -348,7 +349,7 @@ class Client:
             raise missing_tool_error(program, self.place) from error
         # A program that lacks a shared library has the same exit status.
         raise DependencyError(
-            f"{program} in {self.place} cannot start: {error.program_stderr}",
+            f"{program} {located(self.place)} cannot start: {error.program_stderr}",
             hint="install the MongoDB Database Tools there again",
             code="mongo.no_client",
         ) from error
@@ -362,7 +363,9 @@ class Client:
             raise missing_tool_error("mongoexport", self.place)
         if answer.exit_status != 0:
             with self.explaining_errors():
-                message = f"mongoexport in {self.place} exited with {answer.exit_status}: {answer.stderr}"
+                message = (
+                    f"mongoexport {located(self.place)} exited with {answer.exit_status}: {answer.stderr}"
+                )
                 error = RunFailed(message, code="dump.failed")
                 raise error.of_program("mongoexport", answer.exit_status, answer.stderr)
         return [json_util.loads(line) for line in answer.stdout.splitlines()]
@@ -568,4 +571,4 @@ def find_tools(context: EngineContext, place: Place) -> Algorithm:
 def missing_tool_error(program: str, place: Place) -> ProgramMissing:
     """Return the error for one of the tools that is missing."""
     hint = "install the MongoDB Database Tools there"
-    return ProgramMissing(f"there is no {program} in {place}", hint=hint, code="mongo.no_client")
+    return ProgramMissing(f"there is no {program} {located(place)}", hint=hint, code="mongo.no_client")

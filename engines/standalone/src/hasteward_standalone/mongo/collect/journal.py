@@ -14,7 +14,7 @@ from dataclasses import asdict, dataclass, field
 from enum import StrEnum
 from typing import Any, Final
 
-from hasteward import EngineContext, Refused, Restores, RunSubject, ServerShare, Suggestion
+from hasteward import EngineContext, Refused, Restores, RunSubject, ServerShare, Suggestion, located
 from hasteward_standalone.mongo.collect.archive import Collection, CollectionName, Prelude
 from hasteward_standalone.mongo.collect.client import Client
 
@@ -355,7 +355,8 @@ def require_no_foreign_restore(foreign: Sequence[CollectionName], databases: Seq
 def unfinished_run_error(record: JournalRecord, client: Client) -> Refused:
     """Return the error for a server whose live data is partly old and partly new."""
     return Refused(
-        f"run {record.run} has not finished in {client}: {', '.join(record.databases)} may be half restored",
+        f"run {record.run} has not finished {located(client)}:"
+        f" {', '.join(record.databases)} may be half restored",
         hint=Suggestion("undo"),
         code="restore.interrupted",
     )

@@ -19,6 +19,7 @@ from hasteward import (
     RestoreOutcome,
     RestoreSource,
     RunFailed,
+    located,
 )
 from hasteward_sql import MIB, consent_to_lose, may_lack_tables, replaces_by_import
 from hasteward_standalone.mongo.collect.archive import (
@@ -159,7 +160,7 @@ def restore(
     return RestoreOutcome(
         tuple(record.databases),
         kept_names(record),
-        checks=(ChecksumMatch(f"the archive verified by digest in {client.place}"),),
+        checks=(ChecksumMatch(f"the archive verified by digest {located(client.place)}"),),
         switched_off=(*expiries.switched_off, *accounts.switched_off),
         lacks=tuple(Lack(LackKind.ROWS, str(name), _LATE_SERIES) for name in sorted(staging.left_out)),
     )
@@ -167,7 +168,7 @@ def restore(
 
 def _title(source: RestoreSource, cluster: ClusterRef, client: Client) -> str:
     snapshot = f"snapshot {source.snapshot_id[:8]} of {source.manifest.started}"
-    return f"restore {snapshot} into {cluster} in {client}"
+    return f"restore {snapshot} into {cluster} {located(client)}"
 
 
 def _with_absent_collections(

@@ -15,6 +15,7 @@ from hasteward import (
     Reversal,
     Step,
     Suggestion,
+    located,
     outdated,
 )
 from hasteward_standalone.mongo.collect.archive import BUCKETS, CollectionName
@@ -76,7 +77,7 @@ def undo_restore(context: EngineContext, cluster: ClusterRef, client: Client, ru
     if state.staged:
         steps.append(Step("drop the collections that were loaded and never live", Reversal.FORWARD_ONLY))
     plan = Plan(
-        f"undo the restore of run {goal.undoes} in {cluster} in {client}",
+        f"undo the restore of run {goal.undoes} in {cluster} {located(client)}",
         tuple(steps),
         tuple(
             GivenUp(f"database {name} as it is now", f"kept as {OLD}{goal.job}_*") for name in goal.databases

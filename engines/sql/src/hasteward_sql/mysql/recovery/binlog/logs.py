@@ -11,7 +11,7 @@ from concurrent.futures import Future
 from functools import cached_property, partial
 from typing import BinaryIO, NamedTuple
 
-from hasteward import EngineContext, Manifest, Refused, RunFailed, Untried, capture, download
+from hasteward import EngineContext, Manifest, Refused, RunFailed, Untried, capture, download, located
 from hasteward_sql.mysql.collect.binlog_status import (
     IN_INNODB,
     OLDEST,
@@ -291,7 +291,7 @@ class BinaryLogs(LogReader):
                 ) from error
             if server_error and not server_error.startswith(("Lost connection", "Access denied")):
                 raise incomplete_logs_error(f"the server cannot read {file}: {server_error}") from error
-            hint = f"{log_program(server)} must be installed in {server.place}"
+            hint = f"{log_program(server)} must be installed {located(server.place)}"
             untried = Untried(error.message, hint=hint)
             server.name_option_files(untried)
             raise untried from error
@@ -377,7 +377,8 @@ def _require_mysqlbinlog(context: EngineContext, server: Server) -> None:
     if b"--skip-gtids" not in answer.stdout:
         release = ".".join(map(str, server.release[:2]))
         raise Untried(
-            f"MySQL's mysqlbinlog is not installed in {server.place}; the official container image lacks it",
+            f"MySQL's mysqlbinlog is not installed {located(server.place)};"
+            " the official container image lacks it",
             hint=f"install it there; or install MySQL {release} (server and client) on this machine, and give"
             " the same command --via env --no-container-login --db-host HOST --secret-file FILE",
         )

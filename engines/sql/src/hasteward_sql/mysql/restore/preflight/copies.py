@@ -13,6 +13,7 @@ from hasteward import (
     RestoreOptions,
     RestoreSource,
     Suggestion,
+    located,
 )
 from hasteward_sql.mysql.collect.accounts import split_account_name
 from hasteward_sql.mysql.collect.catalog import (
@@ -70,7 +71,7 @@ def _check_new_table(server: Server, live: Schema | None, item: RestoreItem, nam
     """
     if live is None:
         raise InvalidInput(
-            f"there is no schema {item.name} in {server.where} to restore the table into",
+            f"there is no schema {item.name} {located(server.where)} to restore the table into",
             hint="create it first, or restore the whole schema: leave out --table",
             code="restore.no_live_database",
         )

@@ -21,6 +21,7 @@ from hasteward import (
     ServerLook,
     Step,
     counted,
+    located,
     rounded_size,
     some_of,
 )
@@ -637,7 +638,7 @@ def _plan(
     """Return the plan that loads `items` and makes them live, with the live data that it replaces."""
     title = f"restore snapshot {source.snapshot_id[:8]} of {source.manifest.dated} into {cluster}"
     if server.address:
-        title += f" in {server.where}"
+        title += f" {located(server.where)}"
     session_counts: Counter[str] = Counter()
     if any(not item.names.fresh for item in items):
         session_counts = count_sessions(context, server)

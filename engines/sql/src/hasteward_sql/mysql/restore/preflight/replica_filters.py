@@ -10,7 +10,7 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
-from hasteward import EngineContext, HastewardError, Refused, RunFailed, short
+from hasteward import EngineContext, HastewardError, Refused, RunFailed, located, short
 from hasteward_sql.mysql.collect.client import Flavour, Server
 from hasteward_sql.mysql.facts.privileges import matches_schema
 from hasteward_sql.mysql.facts.session_settings import LOG_BIN
@@ -56,7 +56,7 @@ class ReplicaFilters:
         for where, settings in self.filters.items():
             for name, value in settings.items():
                 if value and any(_blocks(name, value, schema) for schema in schemas):
-                    descriptions.append(f"{name}={value} in {where}")
+                    descriptions.append(f"{name}={value} {located(where)}")
         return descriptions
 
     def check(self, *, moved: Collection[str], loaded: Collection[str] = (), force: bool) -> list[str]:

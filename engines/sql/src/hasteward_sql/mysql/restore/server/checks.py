@@ -17,6 +17,7 @@ from hasteward import (
     Suggestion,
     capture,
     counted,
+    located,
     rounded_size,
     some_of,
 )
@@ -116,7 +117,7 @@ def check_server(server: Server, manifest: Manifest, options: RestoreOptions) ->
         if options.explicit_force:
             return
         raise Refused(
-            f"the snapshot is of {flavour}, and the server in {server.where} is {server.flavour}",
+            f"the snapshot is of {flavour}, and the server {located(server.where)} is {server.flavour}",
             hint="--force converts the definitions, and its plan names what does not carry over",
             code="restore.flavour",
         ).forcible()

@@ -21,6 +21,7 @@ from hasteward import (
     Unproven,
     Workers,
     counted,
+    located,
     short,
 )
 from hasteward_sql.postgresql.collect.client import SETTINGS, application_name, feed_section, query
@@ -170,7 +171,7 @@ class SnapshotLoader:
             self.lacks += database.lacks
             self.switched_off += database.switched_off
         self.checks.append(
-            ChecksumMatch(f"{count} sections verified by digest in {self._destination.texts.where}")
+            ChecksumMatch(f"{count} sections verified by digest {located(self._destination.texts.where)}")
         )
         if names := self._load_role_names():
             self.script("".join(map(drop_role, names)), f"dropping role {names[0]}")

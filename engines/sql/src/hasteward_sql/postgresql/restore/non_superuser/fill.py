@@ -24,6 +24,7 @@ from hasteward import (
     RunFailed,
     StepDone,
     Unproven,
+    located,
 )
 from hasteward_sql.postgresql.collect.client import LOAD_SETTINGS, feed_section, psql
 from hasteward_sql.postgresql.collect.lock import HOLDERS
@@ -117,7 +118,7 @@ def fill(locked: LockedServer, target: PreparedRestore, source: RestoreSource) -
         if not _is_filled(locked, target):
             raise RunFailed(f"psql reported success, but {item.name} was not filled")
     loader.finished(output)
-    proof = ChecksumMatch(f"verified by digest in {destination.texts.where} before the commit")
+    proof = ChecksumMatch(f"verified by digest {located(destination.texts.where)} before the commit")
     checks = (loader.check, *loader.advanced, *loader.aimed, proof)
     return RestoreOutcome(
         (item.name,),

@@ -27,6 +27,7 @@ from hasteward import (
     Section,
     Step,
     counted,
+    located,
     rounded_size,
 )
 from hasteward_sql.postgresql.collect.client import Login, query
@@ -206,7 +207,7 @@ def restore_table(
 
     table = dumped.table
     checks = [
-        ChecksumMatch(f"{table}: {counted(table.rows, 'row')} verified by digest in {texts.where}"),
+        ChecksumMatch(f"{table}: {counted(table.rows, 'row')} verified by digest {located(texts.where)}"),
         *loaded.details,
     ]
     if replica_status := wait_for_standbys(context, destination.login):
