@@ -23,7 +23,12 @@ _LISTINGS = {"some_of", "some", "counted"}
 #: These methods return their subject in another form, so ``name.strip()`` is shown as ``<name>``.
 _EDITS = {*dir(str), *dir(dict), "decode", "total_seconds", "isoformat"} - {"join"}
 #: Reading these functions would show their optional parts, or the names of their variables.
-_SHOWN_AS = {"format_moment": "<time>", "describe_snapshot": "<id> of <time> UTC", "line_of": "<number>"}
+_SHOWN_AS = {
+    "format_moment": "<time>",
+    "describe_snapshot": "<id> of <time> UTC",
+    "line_of": "<number>",
+    "located": "on <host>",
+}
 #: Names in the code that would mislead as placeholders.
 _LABELS = {"strerror": "reason", "errno": "reason", "short_id": "id"}
 #: A longer constant is a script, not a sentence.

@@ -65,6 +65,15 @@ def test_a_damaged_pack_never_ends_as_if_the_file_were_whole(
     assert told.value.code == "restic.failed"
 
 
+def test_a_missing_pack_leads_to_a_check(repository: ResticRepository, stored: str, location: Path) -> None:
+    max((location / "data").glob("*/*"), key=lambda pack: pack.stat().st_size).unlink()
+
+    with repository.read(stored, PATH, stall_seconds=20) as chunks, pytest.raises(RunFailed) as told:
+        list(chunks)
+
+    assert told.value.hint.endswith(f"hasteward check --backups-path {location}")
+
+
 def test_leaving_early_leaves_no_process_and_says_nothing(
     repository: ResticRepository, stored: str, location: Path, processes: Any
 ) -> None:

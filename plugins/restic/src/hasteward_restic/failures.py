@@ -68,6 +68,7 @@ _CACHE = "unable to open cache"
 #: ``Ignoring "3f5a…": failed to load snapshot 3f5a…: LoadRaw(<snapshot/3f5a…>): invalid data returned``
 _SKIPPED_SNAPSHOT = re.compile(r'^Ignoring "([0-9a-f]{64})": (failed to load snapshot .*)', re.MULTILINE)
 _NO_SUCH_FILE = re.compile(r"no such file|n[o']t exist|NoSuchKey|not ?found|\b404\b", re.IGNORECASE)
+_READ_OF_DATA = re.compile(r"ReadFull\(<data/[0-9a-f]+>\): (.*)")
 _HELD_BY = re.compile(r"already locked (exclusively )?by (.*)")
 
 
@@ -247,7 +248,11 @@ def _error_from_status(
         return RunFailed(message, hint=_unlock_hint(location, named), code="restic.failed")
     if _FULL.search(reason):
         return _storage_full_error(message, location, named)
-    return index_missing(message, location, named) or _error_from_message(message, reason, doing)
+    return (
+        index_missing(message, location, named)
+        or data_missing(message, location, named)
+        or _error_from_message(message, reason, doing)
+    )
 
 
 def skipped_snapshots(stderr: str) -> list[str]:
@@ -330,6 +335,19 @@ def index_missing(message: str, location: str, named: Sequence[str]) -> Hastewar
         f"{message}; a prune has not finished rebuilding the index",
         hint=command_for(location, named, "prune", "--rebuild-index"),
         code="repository.index",
+    )
+
+
+def data_missing(message: str, location: str, named: Sequence[str]) -> HastewardError | None:
+    """Return the error for a file of data that the repository lacks; None if `message` is not about that."""
+    read = _READ_OF_DATA.search(message)
+    if not (read and _NO_SUCH_FILE.search(read[1])):
+        return None
+    return RunFailed(
+        message,
+        hint="the repository lacks a file of this backup; a prune may just have moved it, so try once more;"
+        " to find all backups that need it: " + command_for(location, named, "check"),
+        code="restic.failed",
     )
 
 

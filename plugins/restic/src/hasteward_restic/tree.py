@@ -15,7 +15,7 @@ from hasteward.domain.units import some_of
 from hasteward.ports.repository import Saved
 from hasteward.ports.tree import DAMAGED_PARENT, Walk
 from hasteward_restic import locks
-from hasteward_restic.failures import ResticExit, index_missing
+from hasteward_restic.failures import ResticExit, data_missing, index_missing
 from hasteward_restic.messages import (
     ErrorMessage,
     StatusMessage,
@@ -152,7 +152,8 @@ def restore_tree(
                 code="proof.tree",
             )
         if reasons:
-            raise RunFailed(f"{doing} failed: {some_of(reasons, '; ')}", code="restic.failed")
+            missing = data_missing(f"{doing} failed: {reasons[0]}", launcher.location, launcher.named)
+            raise missing or RunFailed(f"{doing} failed: {some_of(reasons, '; ')}", code="restic.failed")
         raise process.failure(doing, launcher.location)
     except ResticStalled:
         raise process.stall_error(doing, stall_seconds) from None

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from hasteward.domain.errors import InvalidInput, Refused, RunFailed, Unproven
+from hasteward.domain.errors import InvalidInput, Refused, RunFailed, Unproven, Untried
 from hasteward.domain.snapshots.listing import entries
 from hasteward.domain.snapshots.verdict import VerdictResult
 from hasteward_commands.check.damage import by_cluster, find_damaged_backups
@@ -166,6 +166,11 @@ def test_damage_is_a_verdict_and_is_never_moved_in(walked: Any, site: Path, loca
 
     assert (verdict.result, "photo" in verdict.differences[0]) == (VerdictResult.DIFFERS, True)
     assert (texts(site), list(site.glob(".hasteward-*"))) == ({"photo": "live"}, [])
+
+    pack.unlink()
+    with pytest.raises(Untried, match="could not be tested") as untried:
+        walked.verify()
+    assert "hasteward check" in untried.value.hint
 
 
 def test_the_first_tree_has_not_shrunk_by_the_headers_of_a_tar(walked: Any, site: Path) -> None:
