@@ -54,7 +54,9 @@ def test_each_directory_has_its_own_latest_and_its_own_count(
 
     assert keeper.restore(path=(str(uploads),)).snapshot == only.snapshot
     assert (uploads / "file").read_text() == "uploads" * 9000
-    with pytest.raises(InvalidInput, match=f"(no proven backup of .* with|no directory) {tmp_path}/other"):
+    with pytest.raises(
+        InvalidInput, match=f"(no proven backup of .* with|no directory or file) {tmp_path}/other"
+    ):
         keeper.restore(path=(f"{tmp_path}/other",))
     known = standalone_kit.engine().info.selections
     found = [with_selection(keeper.repository, one, known) for one in entries(keeper.repository.listed)]
