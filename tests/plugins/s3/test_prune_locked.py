@@ -51,7 +51,8 @@ def test_a_prune_needs_the_administrator_and_extends_the_locks(
     refused = prune(locked.backup)
     assert refused.error is not None
     assert refused.error.code == "repository.append_only"
-    assert len(by(locked.backup).snapshots()) == 2
+    types = sorted(snapshot.tags.type for snapshot in by(locked.backup).snapshots())
+    assert types == ["backup", "backup", "removal"]
 
     done = prune(locked.administrator).result()
     after = {one.path: bucket.locked_until(one) for one in bucket.files()}
