@@ -81,7 +81,7 @@ def undo(shop: Shop, flag: str = "--yes") -> str:
 def planned(shop: Shop, *arguments: str) -> str:
     """Return the notes on counters in the plan of a dry run."""
     done = shop.hasteward(*arguments, "--dry-run", "--output=json")
-    return " ".join(re.findall(r'(?:may be raised|will be set back)[^"]*', json.dumps(done.data)))
+    return " ".join(re.findall(r'(?:these counters are raised|will be set back)[^"]*', json.dumps(done.data)))
 
 
 def bring_back(shop: Shop, command: str, table: str) -> str:
