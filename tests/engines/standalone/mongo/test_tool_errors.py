@@ -54,7 +54,7 @@ def test_a_tool_is_missing_only_if_the_shell_does_not_find_it(tmp_path: Path) ->
     client.raise_unless_started(context, "mongonone", explained(1, LOG))
     with pytest.raises(DependencyError, match="sh on this host cannot start: error while loading shared"):
         client.raise_unless_started(context, "sh", explained(127, "error while loading shared libraries"))
-    with pytest.raises(ProgramMissing, match="there is no mongonone in "):
+    with pytest.raises(ProgramMissing, match="there is no mongonone on this host"):
         client.raise_unless_started(context, "mongonone", explained(127, ""))
 
 
@@ -82,7 +82,7 @@ def test_a_mongorestore_that_cannot_start_is_a_warning_and_an_absent_one_is_not(
 
     assert check_restore(context, client, listing) == Check(
         "restore",
-        f"a restore may not be possible: mongorestore on {client.place} cannot start:"
+        f"a restore may not be possible: mongorestore in {client.place} cannot start:"
         " libssl.so.1.1: cannot open shared object file",
         CheckStatus.WARNING,
         "install the MongoDB Database Tools there again",

@@ -93,7 +93,7 @@ def _plan(
     return Plan(
         f"restore {target.cluster} from snapshot {source.snapshot_id[:8]} of {manifest.dated}",
         tuple(steps),
-        gives_up=(GivenUp(f"all data of {target.cluster.name} in {target}", fate),),
+        gives_up=(GivenUp(f"all data of {target.cluster.name} {located(target)}", fate),),
         notes=tuple(notes),
         after=last_load.run,
     )
