@@ -91,7 +91,7 @@ def drill(
     target = SimpleTarget.find(engine, context, cluster)
     # A check removes no older upload, so it cannot count on that space.
     target.require_space(replace(target.look(), uploads=()), manifest.size)
-    is_approved = context.approve(kind.plan(cluster, manifest, f"{located(target.place)}"))
+    is_approved = context.approve(kind.plan(cluster, manifest, located(target.place)))
     return nullcontext(_DumpCheck(engine, target) if is_approved else None)
 
 
